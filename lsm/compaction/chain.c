@@ -6,103 +6,64 @@
 #include "lsm/sstable/format.h"
 #include "model/row/read.h"
 
-struct link {
-    struct lsm_sstable *sst;
-    struct link *next;
-};
-
-struct chain {
-    struct model_source source;
-    struct lsmi_chains *parent;
-    struct link *current, *last; /* `current` is NULL at the end */
-    struct lsmi_sst_source file; /* reads `current` if is_open is set */
-    bool is_open;
-};
-
 struct lsmi_chains {
     struct model_read all; /* the command that selects all data */
-    struct link *links;
-    struct chain *chains;
+    /* References to the SSTables of one chain after another. Each chain ends with NULL. */
+    struct lsm_sstable **links;
     struct model_source **sources;
     size_t link_count, chain_count;
-    uint64_t finished_bytes; /* of the files that have been read to their end */
+    struct lsmi_sst_source chains[];
 };
-
-static int read_partition(struct model_source *source, struct model_partition *out,
-                          struct base_err *err)
-{
-    struct chain *chain = BASE_CONTAINER(source, struct chain, source);
-    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
-    for (; chain->current; chain->current = chain->current->next) {
-        struct lsm_sstable *sst = chain->current->sst;
-        if (!chain->is_open) {
-            BASE_TRY(lsmi_sst_source_init_scan(&chain->file, sst, &chain->parent->all, err));
-            lsmi_sst_source_share_read_ahead(&chain->file, chain->parent->chain_count);
-        }
-        chain->is_open = true;
-
-        BASE_TRY(chain->file.source.ops->partition(&chain->file.source, out, err));
-        if (out->pkey.len > 0)
-            return BASE_OK;
-
-        chain->file.source.ops->close(&chain->file.source);
-        chain->is_open = false;
-        chain->parent->finished_bytes += sst->footer.index_offset;
-    }
-    return BASE_OK;
-}
-
-static int read_item(struct model_source *source, struct model_item *out, struct base_err *err)
-{
-    struct chain *chain = BASE_CONTAINER(source, struct chain, source);
-    BASE_ASSERT(chain->is_open);
-    return chain->file.source.ops->next(&chain->file.source, out, err);
-}
-
-static void keep_open(struct model_source *source)
-{
-    (void)source;
-}
 
 static int compare_first_keys(const void *a, const void *b)
 {
-    const struct link *x = a, *y = b;
-    return base_slice_compare(x->sst->pkey_min, y->sst->pkey_min);
+    const struct lsm_sstable *const *x = a, *const *y = b;
+    return base_slice_compare((*x)->pkey_min, (*y)->pkey_min);
 }
 
-/* Appends the link to the first chain that ends before it, or starts a new chain. */
-static void add_link(struct lsmi_chains *c, struct link *link)
+/* Moves each of the *count sorted SSTables that fits from `rest` to a new chain, and opens it. */
+static int add_chain(struct lsmi_chains *c, struct lsm_sstable **rest, size_t *count)
 {
-    static const struct model_source_ops ops = {
-        .partition = read_partition, .next = read_item, .close = keep_open};
-    struct chain *chain = c->chains;
-    while (chain < c->chains + c->chain_count &&
-           base_slice_compare(chain->last->sst->pkey_max, link->sst->pkey_min) >= 0)
-        chain++;
-    if (chain->last) {
-        chain->last = chain->last->next = link;
-        return;
+    struct lsm_sstable **first = &c->links[c->link_count], *last = NULL;
+    size_t kept = 0;
+    for (size_t i = 0; i < *count; i++) {
+        if (last && base_slice_compare(last->pkey_max, rest[i]->pkey_min) >= 0)
+            rest[kept++] = rest[i];
+        else
+            last = c->links[c->link_count++] = lsmi_sst_acquire(rest[i]);
     }
-    *chain = (struct chain){.source = {&ops}, .parent = c, .current = link, .last = link};
+    c->link_count++;
+    *count = kept;
+
+    struct lsmi_sst_source *chain = &c->chains[c->chain_count];
     c->sources[c->chain_count++] = &chain->source;
+    BASE_TRY(lsmi_sst_source_init_scan(chain, *first, &c->all, NULL));
+    lsmi_sst_source_set_followers(chain, first + 1);
+    return BASE_OK;
 }
 
 struct lsmi_chains *lsmi_chains_new(struct lsm_sstable *const *sstables, size_t count)
 {
-    struct lsmi_chains *c = calloc(1, sizeof *c);
-    if (!c || !(c->links = calloc(count + 1, sizeof *c->links)) ||
-        !(c->chains = calloc(count + 1, sizeof *c->chains)) ||
-        !(c->sources = calloc(count + 1, sizeof *c->sources))) {
-        lsmi_chains_free(c);
+    struct lsmi_chains *c = calloc(1, sizeof *c + count * (sizeof *c->chains + 4 * sizeof(void *)));
+    if (!c)
         return NULL;
-    }
+
     c->all = MODEL_READ_INIT;
     c->all.slices = model_slices_all;
-    for (; c->link_count < count; c->link_count++)
-        c->links[c->link_count].sst = lsmi_sst_acquire(sstables[c->link_count]);
-    qsort(c->links, count, sizeof *c->links, compare_first_keys);
-    for (size_t i = 0; i < count; i++)
-        add_link(c, &c->links[i]);
+    c->sources = (void *)(c->chains + count);
+    c->links = (void *)(c->sources + count);
+    struct lsm_sstable **rest = c->links + 2 * count;
+    if (count)
+        qsort(memcpy(rest, sstables, count * sizeof *rest), count, sizeof *rest,
+              compare_first_keys);
+
+    while (count)
+        if (add_chain(c, rest, &count) != BASE_OK) {
+            lsmi_chains_free(c);
+            return NULL;
+        }
+    for (size_t i = 0; i < c->chain_count; i++)
+        lsmi_sst_source_share_read_ahead(&c->chains[i], c->chain_count);
     return c;
 }
 
@@ -114,23 +75,23 @@ struct model_source *const *lsmi_chains_get_sources(const struct lsmi_chains *c,
 
 uint64_t lsmi_chains_get_bytes_read(const struct lsmi_chains *c)
 {
-    uint64_t bytes = c->finished_bytes;
-    for (size_t i = 0; i < c->chain_count; i++)
-        bytes += c->chains[i].is_open ? lsmi_sst_source_position(&c->chains[i].file) : 0;
+    struct lsm_sstable *const *link = c->links;
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < c->chain_count; i++) {
+        for (; *link != c->chains[i].sst; link++)
+            bytes += (*link)->footer.index_offset;
+        bytes += lsmi_sst_source_position(&c->chains[i]);
+        while (*link++)
+            continue;
+    }
     return bytes;
 }
 
 void lsmi_chains_free(struct lsmi_chains *c)
 {
-    if (!c)
-        return;
-    for (size_t i = 0; i < c->chain_count; i++)
-        lsmi_sst_source_fini(&c->chains[i].file);
-
-    for (size_t i = 0; i < c->link_count; i++)
-        lsmi_sst_release(c->links[i].sst);
-    free(c->links);
-    free(c->chains);
-    free(c->sources);
+    for (size_t i = 0; c && i < c->chain_count; i++)
+        lsmi_sst_source_fini(&c->chains[i]);
+    for (size_t i = 0; c && i < c->link_count; i++)
+        lsmi_sst_release(c->links[i]);
     free(c);
 }

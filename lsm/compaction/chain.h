@@ -12,7 +12,7 @@ struct lsmi_chains;
  * if memory runs out. */
 struct lsmi_chains *lsmi_chains_new(struct lsm_sstable *const *sstables, size_t count);
 /* Returns a source over all data of each chain, and sets *count. The sources stay valid until the
- * chains are freed, and closing them does nothing. */
+ * chains are freed. The caller may close them. */
 struct model_source *const *lsmi_chains_get_sources(const struct lsmi_chains *chains,
                                                     size_t *count);
 /* Returns the number of bytes of the data sections that have been consumed. */

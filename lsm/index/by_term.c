@@ -253,10 +253,23 @@ static int set_terms(struct term_lookup *c)
     return rc;
 }
 
+void lsmi_get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last)
+{
+    if (cmd->pkey.len) {
+        *first = *last = model_token_get(cmd->pkey.data);
+        return;
+    }
+    bool is_empty = cmd->token_after >= cmd->token_upto;
+    *first = is_empty ? INT64_MAX : cmd->token_after + 1;
+    *last = is_empty ? INT64_MIN : cmd->token_upto;
+    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > *first)
+        *first = model_token_get(cmd->start_pkey.data);
+}
+
 /* Computes the lower bound of the command's row keys and the greatest token. */
 static int set_bounds(struct term_lookup *c)
 {
-    const struct model_read *cmd = c->config.cmd;
+    int64_t first, last;
     uint8_t token[8];
     BASE_TRY(base_buf_put_slice(&c->start, c->term));
 
@@ -264,18 +277,10 @@ static int set_bounds(struct term_lookup *c)
      * index file, the index stores only its token, which stands for all partitions with that token.
      * Such an entry sorts before every full key with the token, so a seek to the full key would
      * miss it. */
-    if (cmd->pkey.len) {
-        memcpy(c->hi, cmd->pkey.data, 8);
-        return base_buf_put(&c->start, cmd->pkey.data, 8);
-    }
-
-    model_token_put(c->hi, cmd->token_upto);
-    /* The caller guarantees that `token_after` is not the greatest token. */
-    model_token_put(token, cmd->token_after + 1);
-    struct base_slice lo = base_slice(token, 8);
-    if (cmd->start_pkey.len >= 8 && memcmp(cmd->start_pkey.data, token, 8) > 0)
-        lo = base_slice(cmd->start_pkey.data, 8);
-    return base_buf_put_slice(&c->start, lo);
+    lsmi_get_token_bounds(c->config.cmd, &first, &last);
+    model_token_put(token, first);
+    model_token_put(c->hi, last);
+    return base_buf_put(&c->start, token, sizeof token);
 }
 
 /* Adds a memtable as an input: its index tree if it has the index, and otherwise a scan. */
@@ -306,12 +311,9 @@ static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const u
 
 bool lsmi_lookup_covers(const struct model_read *cmd, const struct lsm_sstable *sst)
 {
-    const struct base_slice start = cmd->pkey.len ? cmd->pkey : cmd->start_pkey;
-    if (start.len >= 8 && sst->info.token_max < model_token_get(start.data))
-        return false;
-    return cmd->pkey.len
-               ? sst->info.token_min <= model_token_get(start.data)
-               : sst->info.token_min <= cmd->token_upto && sst->info.token_max > cmd->token_after;
+    int64_t first, last;
+    lsmi_get_token_bounds(cmd, &first, &last);
+    return sst->info.token_min <= last && sst->info.token_max >= first;
 }
 
 size_t lsmi_lookup_prefetch(const struct lsmi_lookup_config *config, uint32_t index_id, size_t at,

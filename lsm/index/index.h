@@ -135,6 +135,8 @@ struct lsmi_lookup_config {
     void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, const struct lsm_sstable *component);
     void *ctx;
 };
+/* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
+void lsmi_get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last);
 /* Returns whether the SSTable's tokens overlap those of the command (by_term.c). */
 bool lsmi_lookup_covers(const struct model_read *cmd, const struct lsm_sstable *sst);
 /* If the disk is slow, loads the blocks at `key` of the components of a batch of SSTables, which

@@ -15,6 +15,7 @@
  * Invariant: between calls, `merge` holds exactly the sources of this read. It is emptied before
  * their storage is reused. */
 #include "lsm/cache/row_source.h"
+#include "lsm/index/index.h"
 #include "lsm/read/read_private.h"
 #include "lsm/read/snapshot.h"
 #include "lsm/sstable/format.h"
@@ -266,24 +267,7 @@ bool lsmi_read_may_match_sstable(struct lsm_sstable *sst, const struct model_rea
         return false;
     if (cmd->pkey.len)
         return lsmi_sst_may_contain(sst, cmd->pkey);
-    const struct lsm_sstable_info *info = lsmi_sst_info(sst);
-    if (info->token_max <= cmd->token_after || info->token_min > cmd->token_upto)
-        return false;
-    return !cmd->start_pkey.len || base_slice_compare(sst->pkey_max, cmd->start_pkey) >= 0;
-}
-
-/* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
-static void get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last)
-{
-    if (cmd->pkey.len) {
-        *first = *last = model_token_get(cmd->pkey.data);
-        return;
-    }
-    bool is_empty = cmd->token_after >= cmd->token_upto;
-    *first = is_empty ? INT64_MAX : cmd->token_after + 1;
-    *last = is_empty ? INT64_MIN : cmd->token_upto;
-    if (cmd->start_pkey.len >= 8 && model_token_get(cmd->start_pkey.data) > *first)
-        *first = model_token_get(cmd->start_pkey.data);
+    return lsmi_lookup_covers(cmd, sst) && base_slice_compare(sst->pkey_max, cmd->start_pkey) >= 0;
 }
 
 static bool needs_sstable(const struct lsmi_read *s, struct lsm_sstable *sst,
@@ -299,7 +283,7 @@ static int open_runs(struct lsmi_read *s, const struct model_read *cmd, struct b
     const struct lsmi_version *version = s->version;
     size_t used = 0, listed = 0;
     int64_t first, last;
-    get_token_bounds(cmd, &first, &last);
+    lsmi_get_token_bounds(cmd, &first, &last);
     if (base_array_reserve((void **)&s->files, &s->file_cap,
                            version->sstable_count + version->run_count, sizeof *s->files))
         return base_err_no_memory(err, "read");
@@ -437,7 +421,7 @@ static int clip_at_fence(struct lsmi_read *s, const struct model_read **cmd, boo
                          struct base_err *err)
 {
     int64_t first, last;
-    get_token_bounds(*cmd, &first, &last);
+    lsmi_get_token_bounds(*cmd, &first, &last);
     if (allow_salvaged)
         return base_err_set(err, BASE_E_BUSY,
                             "read %s: a corrupt SSTable has not been salvaged yet; try again later",
@@ -515,7 +499,7 @@ static int pin_table(struct lsmi_read *s, struct lsm_read_snapshot *snapshot,
     s->fence.id = 0;
     if (BASE_UNLIKELY(table->is_fenced)) {
         int64_t first, last;
-        get_token_bounds(cmd, &first, &last);
+        lsmi_get_token_bounds(cmd, &first, &last);
         lsmi_fence_find(table, first, last, allow_salvaged, &s->fence);
     }
     if (BASE_UNLIKELY(table->desc->desc.drop_filter_count || s->fence.id)) {

@@ -174,8 +174,8 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
         return true;
     if (!lsmi_sst_may_contain(sst, pkey))
         return false;
-    return !lsmi_sst_target_is_cached(&(struct lsmi_sst_target){sst, .key = pkey}) ||
-           !lsmi_sst_target_is_cached(&(struct lsmi_sst_target){sst, .key = key});
+    return !lsmi_sst_descend(&(struct lsmi_sst_target){sst, .key = pkey}, false) ||
+           !lsmi_sst_descend(&(struct lsmi_sst_target){sst, .key = key}, false);
 }
 
 #define INLINE_ROWS_MAX 20

@@ -332,8 +332,8 @@ static size_t shard_part_limit(const struct lsmi_cache *cache, enum lsmi_cache_p
     return lsmi_cache_get_part_capacity(cache, part) / cache->shard_count;
 }
 
-static void offer_block(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
-                        bool scan, bool may_reject)
+void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
+                      enum lsmi_admission admission)
 {
     uint64_t hash = hash_of(b->file, b->offset);
     struct shard *s = shard_of(cache, hash);
@@ -346,7 +346,8 @@ static void offer_block(struct lsmi_cache *cache, enum lsmi_cache_part part, str
         evict_until_fits(s, ALL_PARTS, limit, 0); /* the limit has shrunk */
 
     bool full = s->size_bytes + cost > limit || own->size_bytes + cost > own_limit;
-    if (full && !scan && cost <= own_limit && !(may_reject && should_reject_block(s, hash))) {
+    if (full && admission != LSMI_ADMIT_IF_FREE && cost <= own_limit &&
+        !(admission == LSMI_ADMIT_SECOND_OFFER && b->level == 0 && should_reject_block(s, hash))) {
         if (own_limit < limit)
             evict_until_fits(s, part, own_limit, cost);
         evict_until_fits(s, ALL_PARTS, limit, cost);
@@ -367,17 +368,6 @@ static void offer_block(struct lsmi_cache *cache, enum lsmi_cache_part part, str
         own->size_bytes += cost;
     }
     pthread_mutex_unlock(&s->lock);
-}
-
-void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
-                      bool scan)
-{
-    offer_block(cache, part, b, scan, b->level == 0);
-}
-
-void lsmi_cache_admit(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b)
-{
-    offer_block(cache, part, b, false, false);
 }
 
 void lsmi_cache_charge(struct lsmi_cache *cache, int64_t bytes)

@@ -223,8 +223,10 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
     trim_window(c, MERGE_WINDOWS_MAX); /* it would keep a second copy of a large row */
 
     const bool is_spared = c->spares_cache && level == 0 && c->run >= BLOCKS_BEFORE_MAX_READ_AHEAD;
+    const bool is_scanned = level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD;
     if (cache && !is_spared)
-        lsmi_cache_offer(cache, part, *out, level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD);
+        lsmi_cache_offer(cache, part, *out,
+                         is_scanned ? LSMI_ADMIT_IF_FREE : LSMI_ADMIT_SECOND_OFFER);
     return BASE_OK;
 }
 

@@ -166,12 +166,12 @@ void lsmi_cache_prefetch(struct lsmi_cache *cache, uint64_t file, uint64_t offse
                          bool follows_slot);
 /* Like lsmi_cache_find(), but counts nothing. */
 struct lsmi_block *lsmi_cache_peek(struct lsmi_cache *cache, uint64_t file, uint64_t offset);
-/* Offers a parsed block to the cache; the caller keeps its pin. With `scan`, the block is admitted
- * only into free space, so that scans do not evict the blocks of point reads. */
+/* When a full cache admits a block. It treats SECOND_OFFER of an index block as FIRST_OFFER. Scans
+ * use IF_FREE, so that they do not evict the blocks of point reads. */
+enum lsmi_admission { LSMI_ADMIT_SECOND_OFFER, LSMI_ADMIT_IF_FREE, LSMI_ADMIT_FIRST_OFFER };
+/* Offers a parsed block to the cache; the caller keeps its pin. */
 void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
-                      bool scan);
-/* Like lsmi_cache_offer() without `scan`, but a full cache admits the block at its first offer. */
-void lsmi_cache_admit(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b);
+                      enum lsmi_admission admission);
 /* Counts a request of the key cache: a search of an index that led to the data block `found`. It is
  * a hit if no index block had to be read from the file. */
 void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *found, bool is_hit);
@@ -327,7 +327,7 @@ BASE_MUST int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_
  * open and not deferred. */
 void lsmi_sst_source_share_read_ahead(struct lsmi_sst_source *src, size_t count);
 /* Makes an open source over a token range continue with other SSTables, each of which it opens when
- * the previous one has ended. `followers` ends with NULL, and their tokens ascend without overlap.
+ * the previous one has ended. `followers` ends with NULL, and their keys ascend without overlap.
  * The source borrows the array and the SSTables until it is closed. */
 void lsmi_sst_source_set_followers(struct lsmi_sst_source *src,
                                    struct lsm_sstable *const *followers);

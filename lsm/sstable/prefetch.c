@@ -68,14 +68,12 @@ size_t lsmi_sst_warm_block(struct lsm_sstable *sst, uint64_t offset, uint32_t fr
 
     struct lsmi_block *block = load_block(sst, 0, offset, frame_len);
     if (block)
-        lsmi_cache_offer(sst->cache, LSMI_PART_COUNTER, block, true);
+        lsmi_cache_offer(sst->cache, LSMI_PART_COUNTER, block, LSMI_ADMIT_IF_FREE);
     lsmi_block_unpin(block);
     return frame_len;
 }
 
-/* Descends from the root of the index to the target's data block, and returns whether nothing was
- * missing. If `may_load` is set, it reads the filter and the blocks that are not cached. */
-static bool descend(const struct lsmi_sst_target *t, bool may_load)
+bool lsmi_sst_descend(const struct lsmi_sst_target *t, bool may_load)
 {
     struct lsm_sstable *sst = t->sst;
     if (!sst->cache || !sst->root->keys.count || (t->pkey_len && !may_load && !sst->filter))
@@ -99,23 +97,18 @@ static bool descend(const struct lsmi_sst_target *t, bool may_load)
         held = cache ? lsmi_cache_peek(cache, sst->file_no, offset) : NULL;
         if (!held && may_load && len <= FRAME_LEN_MAX &&
             (held = load_block(sst, level, offset, len)) && cache)
-            lsmi_cache_admit(cache, lsmi_sst_get_cache_part(sst, level), held);
+            lsmi_cache_offer(cache, lsmi_sst_get_cache_part(sst, level), held,
+                             LSMI_ADMIT_FIRST_OFFER);
         block = held && held->level == level ? held : NULL;
     }
 
-    const bool is_complete = block != NULL;
     lsmi_block_unpin(held);
-    return is_complete;
-}
-
-bool lsmi_sst_target_is_cached(const struct lsmi_sst_target *target)
-{
-    return descend(target, false);
+    return block != NULL;
 }
 
 void lsmi_prefetch_add(struct lsmi_prefetch *batch, struct lsmi_sst_target target)
 {
-    if (!target.sst->cache || descend(&target, false))
+    if (!target.sst->cache || lsmi_sst_descend(&target, false))
         return;
 
     lsmi_sst_acquire(target.sst);
@@ -126,8 +119,7 @@ void lsmi_prefetch_add(struct lsmi_prefetch *batch, struct lsmi_sst_target targe
 
 static void load_target(void *ctx, size_t i)
 {
-    const struct lsmi_sst_target *targets = ctx;
-    descend(&targets[i], true);
+    lsmi_sst_descend((const struct lsmi_sst_target *)ctx + i, true);
 }
 
 void lsmi_prefetch_run(struct lsmi_prefetch *batch)

@@ -36,8 +36,10 @@ struct lsmi_sst_target {
     size_t pkey_len;       /* the bytes of `key` to test against the Bloom filter; 0 for no test */
     const struct model_read *cmd; /* names the columns that are needed; NULL for all */
 };
-/* Returns whether a seek to the target needs no read of the file. Never blocks. */
-bool lsmi_sst_target_is_cached(const struct lsmi_sst_target *target);
+/* Descends from the root of the index to the target's data block, and returns whether nothing was
+ * missing. If `may_load` is set, it reads the filter and the blocks that are not cached. Otherwise
+ * it never blocks. */
+bool lsmi_sst_descend(const struct lsmi_sst_target *target, bool may_load);
 
 enum { LSMI_PREFETCH_MAX = 64 };
 /* Targets that are loaded together. Set `count` to 0 before use. */

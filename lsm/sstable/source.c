@@ -582,7 +582,8 @@ static int source_partition(struct model_source *src, struct model_partition *ou
 
         const size_t read_ahead_max = c->read_ahead_max;
         lsmi_cursor_detach(c);
-        BASE_TRY(lsmi_sst_source_init(to_sst_source(src), *followers, c->cmd, err));
+        BASE_TRY((c->scan ? lsmi_sst_source_init_scan
+                          : lsmi_sst_source_init)(to_sst_source(src), *followers, c->cmd, err));
         c->followers = followers + 1;
         c->read_ahead_max = read_ahead_max;
     }
