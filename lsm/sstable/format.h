@@ -208,6 +208,9 @@ struct lsmi_filter {
     uint8_t *bytes;
 };
 
+/* Returns the value by which the Bloom filter of this SSTable is searched for a partition. */
+int64_t lsmi_get_filter_key(const struct lsm_sstable_info *info, struct base_slice pkey);
+
 /* A secondary index file that accompanies the SSTable (lsm/index/index.h). */
 struct lsmi_component {
     uint32_t index_id;

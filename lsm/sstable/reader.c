@@ -9,6 +9,7 @@
  *     does not fit into memory only makes reads slower.
  *  3. The file is closed, and removed if marked, only when the last reference is released. */
 
+#include "base/checksum.h"
 #include "base/compress.h"
 #include "base/fs.h"
 #include "lsm/core/record.h"
@@ -391,6 +392,12 @@ const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst)
 
 /* Filter. */
 
+int64_t lsmi_get_filter_key(const struct lsm_sstable_info *info, struct base_slice pkey)
+{
+    return info->filter_has_keys ? (int64_t)base_checksum(pkey.data, pkey.len)
+                                 : model_token_get(pkey.data);
+}
+
 void lsmi_filter_free(struct lsmi_filter *filter)
 {
     if (filter)
@@ -472,7 +479,7 @@ bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey)
     if (!filter || !filter->bytes)
         return true;
     atomic_fetch_add_explicit(&sst->bloom_checks, 1, memory_order_relaxed);
-    return lsmi_bloom_may_contain(&filter->bloom, token);
+    return lsmi_bloom_may_contain(&filter->bloom, lsmi_get_filter_key(&sst->info, pkey));
 }
 
 /* Offline tools. */

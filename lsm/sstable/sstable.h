@@ -62,6 +62,7 @@ struct lsm_sstable_info { /* see "Metadata" in docs/formats/sstable.md */
      * times, in seconds, of tombstones and expiring data. */
     int64_t token_min, token_max, ts_min, ts_max, local_s_min, local_s_max;
     int32_t ttl_max;
+    uint32_t filter_has_keys; /* 1 if the Bloom filter also has the hash of each partition key */
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */
     int64_t repaired_at_ms;                  /* 0: unrepaired */
     struct base_uuid pending_repair;         /* zero: none */
@@ -104,6 +105,7 @@ struct lsmi_sst_params {
     /* Bypass the page cache (BASE_OPEN_DIRECT). For large output that will not be read soon. */
     bool direct;
     bool streams;          /* start writeback before the file is complete (BASE_OPEN_STREAM) */
+    bool filter_has_keys;  /* for an index, in which many partition keys share a token */
     uint32_t level;        /* compaction level */
     int64_t window_length; /* see struct lsm_sstable_info */
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */

@@ -162,7 +162,8 @@ static int check_new_partition(struct verify *v, const struct lsmi_block_partiti
         return fail_corrupt_block(v, "partitions out of order", err);
     if (model_pkey_len(pkey) != pkey.len)
         return fail_corrupt_block(v, "malformed partition key", err);
-    if (v->filter->bytes && !lsmi_bloom_may_contain(&v->filter->bloom, model_token_get(pkey.data)))
+    if (v->filter->bytes &&
+        !lsmi_bloom_may_contain(&v->filter->bloom, lsmi_get_filter_key(&v->sst->info, pkey)))
         return lsmi_sst_fail_corrupt(v->sst, "filter", v->sst->footer.filter_offset,
                                      "a partition is missing from the Bloom filter", err);
 

@@ -62,6 +62,7 @@ struct lsmi_sst_writer {
     struct lsm_sstable_info info;
     struct lsmi_stats_collector count; /* accumulates the statistics in `info` */
     struct lsmi_bloom_builder bloom;
+    int64_t last_token;                        /* of the last partition that was added to `bloom` */
     const struct model_size_watch *size_watch; /* may be NULL */
 
     uint8_t *chunk; /* write buffer of CHUNK_SIZE bytes */
@@ -471,8 +472,15 @@ static int begin_partition(struct lsmi_sst_writer *w, struct base_err *err)
         return fail_write(w, BASE_E_CORRUPT, "static row", err);
     if (w->info.partition_count == 1 && base_buf_put_slice(&w->pkey_min, p.pkey))
         return fail_write(w, BASE_E_NOMEM, "partition", err);
-    if (lsmi_bloom_builder_add(&w->bloom, model_token_get(p.pkey.data)))
+
+    /* Older releases search every filter by token. */
+    const int64_t token = model_token_get(p.pkey.data);
+    const bool is_new = w->info.partition_count == 1 || token != w->last_token;
+    w->last_token = token;
+    if (lsmi_bloom_builder_add(&w->bloom, lsmi_get_filter_key(&w->info, p.pkey)) ||
+        (w->info.filter_has_keys && is_new && lsmi_bloom_builder_add(&w->bloom, token)))
         return fail_write(w, BASE_E_NOMEM, "Bloom filter", err);
+
     watch_row(w, p.static_row);
     w->partition_begun = true;
     return BASE_OK;
@@ -745,6 +753,7 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
              params->table_name ? params->table_name : "");
 
     info->id = params->id;
+    info->filter_has_keys = params->filter_has_keys;
     info->commitlog_from = params->commitlog_from;
     info->commitlog_upto = params->commitlog_upto;
     info->repaired_at_ms = params->repaired_at_ms;
@@ -779,7 +788,8 @@ int lsmi_sst_writer_open(const struct lsmi_sst_params *params, struct lsmi_sst_w
     w->size_watch = params->size_watch;
     lsmi_outliner_init(&w->outliner);
     model_cutter_init(&w->cutter, params->columnar, w->block_size);
-    lsmi_bloom_builder_init(&w->bloom, params->bloom_fp_chance, params->partition_count_hint);
+    lsmi_bloom_builder_init(&w->bloom, params->bloom_fp_chance,
+                            params->partition_count_hint << params->filter_has_keys);
     w->bloom.size_max = params->filter_size_max;
 
     struct base_buf *bufs[] = {&w->raw,        &w->packed,      &w->last_key,    &w->pkey,

@@ -111,3 +111,25 @@ TEST(a_failed_prefetch_does_not_fail_the_read)
     ck_assert_uint_eq(measure(&cmd).rows, ROWS / TERMS);
     ck_assert_uint_eq(sim_fs_clear_faults(w.s.fs), 10);
 }
+
+TEST(filters_tell_similar_terms_apart)
+{
+    char text[32];
+    ix_alter(&w, IX_B);
+    for (int32_t k = 0; k < 1000; k++) {
+        snprintf(text, sizeof text, "a common prefix %d", k);
+        ix_write_value(&w, k, 0, B, base_slice_str(text));
+    }
+    ck_ok(lsm_flush(w.s.store, w.place, NULL, &w.s.err), w.s.err);
+    ck_ok(lsm_quiesce(w.s.store, &w.s.err), w.s.err);
+
+    struct model_filter filter;
+    struct lsm_cache_stats before, after;
+    const struct model_read cmd = ix_read_a(&w, &filter, 0);
+    filter.column = B;
+    filter.operand = base_slice_str(text);
+    lsm_cache_get_stats(w.s.store, LSM_CACHE_KEY, &before);
+    ck_assert_uint_eq(measure(&cmd).rows, 1);
+    lsm_cache_get_stats(w.s.store, LSM_CACHE_KEY, &after);
+    ck_assert_uint_lt(after.requests - before.requests, SHARDS / 4);
+}
