@@ -230,13 +230,12 @@ void repli_keyspace_scan_prepare_copy(struct repli_keyspace_scan *scan, bool has
     scan->cmd.size_bytes_max = repli_limit_copy_page(
         repl, placement && placement->dc_count > 1 ? REMOTE_COPY_PAGE_BYTES : COPY_PAGE_BYTES);
 
-    /* A comparison needs readable local rows, and sources that do not shorten their digests. */
+    /* A comparison needs readable local rows. */
     const bool may_be_unreadable =
         repl_is_rolled_back(repl) ||
         (scan->retry_ns && (scan->failure == BASE_E_CORRUPT || scan->failure == BASE_E_BUSY));
-    if (has_most_rows && !may_be_unreadable && !model_keyspace_is_diagnostic(scan->keyspace) &&
-        repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS))
-        scan->read.is_repair = true;
+    scan->read.is_repair =
+        has_most_rows && !may_be_unreadable && !model_keyspace_is_diagnostic(scan->keyspace);
 }
 
 int repli_keyspace_scan_prepare_write(const struct repli_keyspace_scan *scan,

@@ -448,7 +448,7 @@ static void begin_page(struct repl *repl, struct repli_replica_read *r)
     if (limits.bytes_max > bytes_max)
         limits.bytes_max = bytes_max;
 
-    if (r->in && r->in->message.verb == REPL_VERB_COPY && !request->digest)
+    if (r->in && r->in->message.verb == REPL_VERB_COPY)
         limits.bytes_max = repli_limit_copy_page(repl, limits.bytes_max);
 
     model_page_begin(&r->writer, request->cmd.reversed, request->cmd.now_s, request->gc_before_s,
