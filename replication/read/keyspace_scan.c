@@ -23,8 +23,10 @@
 
 #define RETRY_NS UINT64_C(200000000)
 #define RETRY_MAX_NS UINT64_C(5000000000)
-#define COPY_PAGE_BYTES ((uint64_t)256 << 10)
-#define REMOTE_COPY_PAGE_BYTES ((uint64_t)1 << 20) /* if the keyspace has several data centres */
+/* Each page wastes the read-ahead of every SSTable, so pages are large. Comparisons run at a higher
+ * rate, and use smaller ones within one data centre, which delay clients less. */
+#define COPY_PAGE_BYTES ((uint64_t)1 << 20)
+#define COMPARED_PAGE_BYTES ((uint64_t)256 << 10)
 #define TIMEOUT_DOUBLINGS_MAX 3u
 #define WARN_AFTER_TRIES 6u /* failures before a warning is logged (a few seconds) */
 
@@ -226,9 +228,10 @@ void repli_keyspace_scan_prepare_copy(struct repli_keyspace_scan *scan, bool has
 {
     struct repl *repl = scan->repl;
     const struct ring_placement *placement = repl_placement(repl, scan->keyspace);
+    const bool is_small = has_most_rows && placement && placement->dc_count <= 1;
     scan->read.copies = true;
-    scan->cmd.size_bytes_max = repli_limit_copy_page(
-        repl, placement && placement->dc_count > 1 ? REMOTE_COPY_PAGE_BYTES : COPY_PAGE_BYTES);
+    scan->cmd.size_bytes_max =
+        repli_limit_copy_page(repl, is_small ? COMPARED_PAGE_BYTES : COPY_PAGE_BYTES);
 
     /* A comparison needs readable local rows. */
     const bool may_be_unreadable =
