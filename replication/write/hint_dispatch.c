@@ -76,6 +76,7 @@ struct repli_hint_pass {
     uint64_t step_hints, step_bytes, step_sent;
     int64_t step_upto_us;               /* creation time of the step's last hint */
     uint64_t message_bytes, page_bytes; /* the sizes at which a step and a page end */
+    uint64_t step_ns;                   /* when the step was sent */
     struct repli_call call;
     struct repl_write write;
     unsigned in_flight; /* the step's pending message and write: 0 to 2 */
@@ -120,8 +121,9 @@ static uint64_t clamp_message_size(const struct repl *repl, double bytes)
  * rate. At the speed of the last message, it takes at most a third of its timeout. */
 static void adapt_message_size(const struct repl *repl, struct repli_hint_pass *pass)
 {
-    const double took_ns = (double)(repli_now(repl) - pass->call.sent_ns + 1);
-    const double timely = (double)pass->step_bytes * (double)pass->call.timeout_ns / 3 / took_ns;
+    const double took_ns = (double)(repli_now(repl) - pass->step_ns + 1);
+    const double timely =
+        (double)pass->step_bytes * (double)repl->config.write_timeout_ns / 3 / took_ns;
     pass->message_bytes =
         clamp_message_size(repl, fmin((double)get_rate(repl) * took_ns / 1e9, timely));
 }
@@ -358,8 +360,12 @@ static bool collect_step(struct repl *repl, struct repli_hint_pass *pass, int *r
     pass->rewrite_deferred_us = INT64_MAX;
     pass->step_hints = pass->step_bytes = pass->step_sent = 0;
     *rc = BASE_OK;
+
+    /* Rewritten mutations share their connections with the writes of clients. */
+    const uint64_t rewrite_max =
+        repli_is_serving_clients(repl) ? MESSAGE_BYTES_MIN : pass->message_bytes;
     while (*rc == BASE_OK && base_reader_left(&pass->at) > 0 &&
-           pass->send.len < pass->message_bytes && pass->rewrite.len < MESSAGE_BYTES_MIN) {
+           pass->send.len < pass->message_bytes && pass->rewrite.len < rewrite_max) {
         struct base_slice ckey, value;
         bool is_valid = base_get_bytes(&pass->at, &ckey) && base_get_bytes(&pass->at, &value) &&
                         repli_hint_ckey_get(ckey, &pass->step_upto_us);
@@ -399,6 +405,8 @@ static void step_ended(struct repl *repl, struct repli_hint_pass *pass, int rc)
         pass_fail(repl, pass);
         return;
     }
+    if (pass->step_bytes >= pass->message_bytes)
+        adapt_message_size(repl, pass);
     record_step_progress(repl, pass);
     pass_step(repl, pass);
 }
@@ -420,8 +428,6 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
     struct repli_hint_pass *pass = BASE_CONTAINER(call, struct repli_hint_pass, call);
     if (rc == BASE_OK)
         repli_sync_add(repl, &pass->sync, repli_receipt_of(reply));
-    if (rc == BASE_OK && pass->step_bytes >= pass->message_bytes)
-        adapt_message_size(repl, pass);
 
     /* A larger message that is rejected fails the pass, and the next begins with a small one. */
     if (reply && pass->message_bytes == MESSAGE_BYTES_MIN &&
@@ -449,6 +455,7 @@ static void send_step(struct repl *repl, struct repli_hint_pass *pass)
 
     bool send = pass->send.len > 0, rewrite = pass->rewrite.len > 0;
     pass->step_rc = BASE_OK;
+    pass->step_ns = repli_now(repl);
     pass->in_flight = (unsigned)send + (unsigned)rewrite;
 
     if (send) {

@@ -7,6 +7,7 @@
 #include "model/schema/change.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
+#include "replication/write/hints_private.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
 
@@ -373,9 +374,9 @@ static bool has_no_hints(struct cluster_world *world, void *ctx)
 }
 
 /* An idle node delivers 5 MB/s, even with round trips of 150 ms. A busy one holds back. */
-TEST_LOOP(delivery_rate_follows_the_load, 0, 3)
+TEST_LOOP(delivery_rate_follows_the_load, 0, 4)
 {
-    enum { NEAR, FAR, BUSY, COUNT = 1000 };
+    enum { NEAR, FAR, BUSY, FAR_REWRITTEN, COUNT = 1000 };
     static char value[16001];
     begin(&(struct wt_options){.nodes = 2, .rf = 2}, 1);
     memset(value, 'v', sizeof value - 1);
@@ -387,7 +388,9 @@ TEST_LOOP(delivery_rate_follows_the_load, 0, 3)
     cluster_run(&w, 5 * CLUSTER_S);
     ck_assert_uint_eq(hints_for(0, 1), COUNT);
 
-    if (_i == FAR)
+    if (_i == FAR_REWRITTEN) /* as if ranges had moved */
+        w.nodes[0].repl->hints->placement_changed_us = INT64_MAX;
+    if (_i == FAR || _i == FAR_REWRITTEN)
         w.options.delay_min_ns = w.options.delay_max_ns = 75 * CLUSTER_MS;
     cluster_node_sync_clock(&w.nodes[0]);
     repl_hints_pause(w.nodes[0].repl, false);
