@@ -2,7 +2,7 @@
  *
  * An entry holds every item of its partition up to the key of its last item. A read is served from
  * the entry as far as that reaches. If the reader asks for more, the source merges the SSTables for
- * the same command and skips the items that it has already returned. The source therefore never
+ * the rest of the command and skips the items that it has already returned. The source therefore never
  * has to predict how many rows a read needs, and knows nothing about limits and filters.
  *
  * Range tombstones are clipped to the slices as model/row/merge.h specifies. A slice's "near" bound
@@ -36,7 +36,8 @@ struct lsmi_row_source {
     size_t slices_done;
     uint32_t begin, end;        /* the items of the current slice that are still to be returned */
     struct model_deletion open; /* the range tombstone at the current position */
-    struct base_slice last_key; /* of the last item that was returned from the entry */
+    struct base_slice last_key; /* of the last item that was returned from the current slice */
+    struct model_read rest;     /* the command from the current slice on, for PHASE_SSTABLES */
     struct base_buf bound;      /* the key of a marker that was generated at a slice bound */
     /* The merge of the SSTables, for a fill or for PHASE_SSTABLES. */
     struct lsmi_sst_merge sstables;
@@ -331,7 +332,8 @@ static int make_bound_marker(struct lsmi_row_source *s, bool is_lower, struct mo
     return BASE_OK;
 }
 
-/* Switches to the SSTables, and sets *out to their first item that has not been returned yet. */
+/* Switches to the SSTables, and sets *out to their first item that has not been returned yet. The
+ * finished slices are left out, because their last marker may have the key of the next one's first. */
 static int continue_in_sstables(struct lsmi_row_source *s, struct model_item *out,
                                 struct base_err *err)
 {
@@ -339,7 +341,11 @@ static int continue_in_sstables(struct lsmi_row_source *s, struct model_item *ou
     BASE_ASSERT(!s->cmd->reversed); /* see can_start() */
     s->is_hit = false;
     s->phase = PHASE_SSTABLES;
-    BASE_TRY(open_sstables(s, s->cmd, &header, err));
+    s->rest = *s->cmd;
+    s->rest.slices.ranges += s->slices_done;
+    s->rest.slices.count -= s->slices_done;
+
+    BASE_TRY(open_sstables(s, &s->rest, &header, err));
     do
         BASE_TRY(s->sstables.merge->ops->next(s->sstables.merge, out, err));
     while (out->kind != MODEL_ITEM_END && base_slice_compare(out->ckey, s->last_key) <= 0);
@@ -353,6 +359,7 @@ static int enter_slice(struct lsmi_row_source *s, struct model_item *out, struct
     const struct lsmi_row_entry *entry = s->entry;
     const struct base_slice lo = get_current_slice(s)->lo, hi = get_current_slice(s)->hi;
     const bool excludes_lo = lo.len && lo.data[lo.len - 1] != MODEL_KEY_AT;
+    s->last_key = (struct base_slice){0};
     if (lo.len && hi.len && base_slice_compare(hi, lo) < (excludes_lo ? 1 : 0)) {
         finish_slice(s); /* the slice is empty */
         return BASE_OK;
@@ -477,7 +484,6 @@ bool lsmi_row_source_open(struct lsmi_row_source **storage, const struct lsmi_ro
     s->failed = BASE_OK;
     s->phase = PHASE_START;
     s->slices_done = 0;
-    s->last_key = (struct base_slice){0};
     *out = &s->source;
     return true;
 }
