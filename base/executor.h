@@ -29,7 +29,7 @@ struct base_job {
     void (*cancelled)(struct base_job *job);
     const char *name;  /* static string, for metrics and messages */
     uint64_t delay_ns; /* minimum delay before the first step; see also BASE_STEP_WAIT */
-    int lane;          /* enum base_lane */
+    int lane;          /* enum base_lane; a step may change it for the following ones */
     bool is_timer;     /* statistics do not count the job as pending during its delay */
     /* Owned by the executor while posted: */
     struct base_job *next;
@@ -38,11 +38,12 @@ struct base_job {
 
 /* The executor's worker queues. */
 enum base_lane {
-    BASE_LANE_SYNC,    /* commit log syncs, which never queue behind long jobs */
-    BASE_LANE_FLUSH,   /* memtable flushes */
-    BASE_LANE_COMPACT, /* compaction, index builds */
-    BASE_LANE_AUTH,    /* password hashing, which deliberately takes tens of milliseconds */
-    BASE_LANE_READ,    /* the calls of `run_parallel` */
+    BASE_LANE_SYNC,     /* commit log syncs, which never queue behind long jobs */
+    BASE_LANE_FLUSH,    /* memtable flushes */
+    BASE_LANE_COMPACT,  /* compaction, index builds */
+    BASE_LANE_AUTH,     /* password hashing, which deliberately takes tens of milliseconds */
+    BASE_LANE_READ,     /* the calls of `run_parallel` */
+    BASE_LANE_CATCH_UP, /* the work of BASE_LANE_COMPACT at normal priority, while it is behind */
     BASE_LANE_COUNT,
 };
 

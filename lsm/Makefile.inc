@@ -54,6 +54,7 @@ liblsm_la_SOURCES = \
 	lsm/compaction/planner.h \
 	lsm/compaction/shadowed.c \
 	lsm/compaction/shadowed.h \
+	lsm/compaction/shards.c \
 	lsm/compaction/size_tiered.c \
 	lsm/compaction/time_window.c \
 	lsm/compaction/unified.c \
@@ -98,6 +99,7 @@ liblsm_la_SOURCES = \
 	lsm/inspect/inspect.c \
 	lsm/inspect/inspect.h \
 	lsm/jobs/cleanup.c \
+	lsm/jobs/compaction_choice.c \
 	lsm/jobs/compaction_schedule.c \
 	lsm/jobs/expiry.c \
 	lsm/jobs/flush.c \

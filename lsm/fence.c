@@ -471,7 +471,7 @@ void lsm_fences_salvage(struct lsm_store *store, struct base_uuid table_id, bool
     pthread_mutex_unlock(&table->lock);
 
     if (due && store->replayed)
-        lsmi_table_job_schedule(&table->compact.job);
+        lsmi_table_job_schedule(&table->compactions[LSMI_FOR_REQUESTS].job);
     lsmi_table_release(table);
 }
 

@@ -71,6 +71,9 @@ struct lsm_options {
     uint64_t cache_size_max;          /* blocks, indexes, filters; default 64 MiB */
     uint64_t compaction_rate_bytes_s; /* for all tables; 0 means unlimited; default 64 MiB/s */
     uint32_t block_size;              /* uncompressed; default 4096 */
+    /* An SSTable has at most a 32nd of the store's size, or this size if that is more. A compaction
+     * reads at most five times as much. Large partitions can exceed both. Default 4 MiB; not 0. */
+    uint64_t file_size_min;
     /* Memory limit for building the indexes of one SSTable. A larger build spills runs to disk.
      * Default 16 MiB. */
     uint64_t index_build_size_max;
@@ -178,6 +181,7 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
  * the group may be present after a restart. Until then, readers see it only in periodic mode.
  *
  * If the memtables are full, waits up to timeout_ns (back-pressure) and then returns OVERLOADED.
+ * If a table's compaction is far behind, a successful call may wait as long, but at most 100 ms.
  * Other errors: NOSPACE, STOPPED, NOTFOUND (a table is not open), LIMIT, NOMEM. */
 BASE_MUST int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
                         enum lsm_durability durability, uint64_t timeout_ns, struct base_err *err);
@@ -282,14 +286,11 @@ void lsm_overlay_release(struct lsm_overlay *overlay); /* open sources stay vali
 BASE_MUST int lsm_flush(struct lsm_store *store, struct lsm_table *table,
                         const struct lsm_wait *wait, struct base_err *err);
 /* Runs a major compaction of `table`, or of all tables if it is NULL, and waits as lsm_flush does.
- * It merges all SSTables of each repair group (unrepaired, pending, repaired) and divides the
- * result as the table's strategy does. On a nearly full disk, it merges them in batches. */
+ * It merges the SSTables of each repair group (unrepaired, pending, repaired) into one sorted run,
+ * and commits one shard at a time. After an interruption, the next call skips the finished shards
+ * that no newer SSTable overlaps. On a nearly full disk, it merges a shard in batches. */
 BASE_MUST int lsm_compact(struct lsm_store *store, struct lsm_table *table,
                           const struct lsm_wait *wait, struct base_err *err);
-/* Does the same for one table. If that is size-tiered, the result is divided into SSTables of a
- * half, a quarter and so on of the input's size, down to the table's min_sstable_size. */
-BASE_MUST int lsm_compact_and_split(struct lsm_table *table, const struct lsm_wait *wait,
-                                    struct base_err *err);
 /* Waits until no flush or compaction is due or running. For benchmarks and tests. */
 BASE_MUST int lsm_quiesce(struct lsm_store *store, struct base_err *err);
 
@@ -322,16 +323,16 @@ BASE_MUST int lsm_repair_end(struct lsm_store *store, struct model_repair_waterm
  * other ranges lose their repaired state, and do not regain it if they return to this node. */
 void lsm_table_restrict_repaired(struct lsm_table *table, const struct lsm_token_range *tokens,
                                  size_t count);
-/* Schedules a major compaction of every table that has rows outside its owned ranges. */
+/* Schedules the cleanup of every table that has rows outside its owned ranges. */
 BASE_MUST int lsm_schedule_cleanup(struct lsm_store *store, struct base_err *err);
-/* Flushes and compacts the table if it has rows outside its owned ranges. Waits as lsm_compact
- * does. */
+/* If the table has rows outside its owned ranges, flushes it and rewrites the SSTables that have
+ * some, one at a time. Waits as lsm_compact does. */
 BASE_MUST int lsm_cleanup(struct lsm_store *store, struct lsm_table *table,
                           const struct lsm_wait *wait, struct base_err *err);
 
 /* Removes the table's rows and tombstones in these token ranges (sorted, disjoint), durably and
- * without leaving tombstones. If there are any, it flushes the table and waits for a major
- * compaction. The caller must keep writes to these ranges away, and must not call
+ * without leaving tombstones. If there are any, it flushes the table and waits for a
+ * cleanup. The caller must keep writes to these ranges away, and must not call
  * lsm_table_set_owned_ranges meanwhile. After a failure some of the rows may remain.
  *
  * Compaction skips corrupt SSTables. If rows remain for that reason, each corrupt file of the table
@@ -392,7 +393,7 @@ BASE_MUST int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64
 void lsm_import_close(struct lsm_store *store, uint64_t number); /* discards uncommitted data */
 
 /* A load commits a transaction that has outgrown memory (lsm/spill/spill.h). It bypasses the commit
- * log and the memtables: each table gets one new SSTable, and one manifest edit adds them all. Call
+ * log and the memtables: each table gets one new sorted run, and one manifest edit adds them all. Call
  * the functions in this order, from one thread. After a failure the load can only be closed. The
  * functions that take `wait`, which may be NULL, return INTERRUPTED if it stops them. */
 struct lsm_load;
@@ -466,7 +467,7 @@ struct lsm_task {
     uint64_t completed, total; /* bytes of SSTables */
     uint64_t sstables;         /* number of input SSTables */
 };
-enum { LSM_TASKS_MAX = 3 };
+enum { LSM_TASKS_MAX = 6 };
 /* Fills `tasks` with the table's running tasks and returns their number. */
 size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TASKS_MAX]);
 

@@ -36,6 +36,7 @@ void lsm_options_init(struct lsm_options *options)
         .cache_size_max = 64u << 20,
         .compaction_rate_bytes_s = 64u << 20,
         .block_size = 4096,
+        .file_size_min = 4u << 20,
         .index_build_size_max = 16u << 20,
         .caches = {[LSM_CACHE_KEY] = {UINT64_MAX, 0},
                    [LSM_CACHE_ROW] = {64u << 20, 4 * HOUR_NS},
@@ -377,7 +378,7 @@ static int open_files(struct lsm_store *store, struct base_err *err)
         BASE_TRY(
             lsmi_manifest_open(options->fs, options->random, store->dir, &store->manifest, err));
     }
-    store->next_id = store->manifest.next_id;
+    store->first_new_id = store->next_id = store->manifest.next_id;
     store->replay_position = store->manifest.log_low;
 
     BASE_SCOPED(char, dir, LSMI_PATH_MAX, err);
@@ -857,8 +858,10 @@ void lsm_table_get_stats(struct lsm_table *table, struct lsm_table_stats *stats)
     stats->is_leveled = table->desc->desc.compaction.strategy == MODEL_STRATEGY_LEVELED;
     stats->memtable_switches = table->flush.job.requested;
     stats->fence_count = table->salvaged.count + table->pending.count;
-    if (table->compact.job.posted)
-        stats->compactions_pending = table->compact.pending > 0 ? table->compact.pending : 1;
+    for (size_t i = 0; i < LSMI_COMPACTION_JOBS; i++)
+        stats->compactions_pending += table->compactions[i].job.posted;
+    if (stats->compactions_pending && table->maintenance.pending > stats->compactions_pending)
+        stats->compactions_pending = table->maintenance.pending;
     pthread_mutex_unlock(&table->lock);
 
     if (stats->is_leveled)

@@ -68,6 +68,7 @@ struct lsmi_run_file {
 struct lsmi_version {
     atomic_int refs;
     size_t memtable_count, sstable_count;
+    uint64_t sstable_bytes;           /* the total size of the SSTables, without their indexes */
     struct lsmi_memtable **memtables; /* newest first; [0] receives the writes */
     struct lsm_sstable **sstables;    /* not necessarily sorted by id */
     struct lsm_sstable **by_token;    /* the same SSTables, ascending by their least token */
@@ -123,13 +124,14 @@ enum lsmi_health {
  * (lsm_index_rebuild). A rebuild handles the SSTables in ascending order of id. */
 struct lsmi_request {
     enum lsm_task_kind kind; /* garbage collection, upgrade or index build */
-    /* The SSTables with ids in [next_id, end_id) remain. For a rewrite, `end_id` is 0 until the job
-     * has started. */
+    /* The SSTables with ids in [next_id, end_id) remain to be rebuilt. For a rewrite, `end_id` only
+     * shows that the job has started and has marked its SSTables. */
     uint64_t next_id, end_id;
     bool is_done;
     /* For a rewrite: */
     enum model_overlapping shadowed;
     bool only_outdated;
+    uint64_t total_bytes; /* of the SSTables that were marked */
     /* For a rebuild: */
     const uint32_t *index_ids;
     size_t index_count;
@@ -140,16 +142,21 @@ struct lsmi_request {
  * ends when there is nothing to pick. Each step performs part of a phase and sets the next phase
  * (lsm/jobs/table_job.c). */
 enum lsmi_phase { LSMI_PICK, LSMI_COPY, LSMI_INDEX, LSMI_COMMIT, LSMI_PHASE_COUNT };
+struct lsmi_table_job;
 struct lsmi_table_job_ops {
     const char *name;      /* name of the base_job */
     int lane;              /* the executor's worker queue (BASE_LANE_*) */
     bool stops_if_corrupt; /* after CORRUPT, the job stays stopped until the store is reopened */
-    int (*steps[LSMI_PHASE_COUNT])(struct lsm_table *table, struct base_err *err);
-    void (*reset)(struct lsm_table *table); /* ends or abandons the item and returns to LSMI_PICK */
+    int (*steps[LSMI_PHASE_COUNT])(struct lsmi_table_job *job, struct base_err *err);
+    /* Ends or abandons the item, and returns to LSMI_PICK. */
+    void (*reset)(struct lsmi_table_job *job);
+    /* If not NULL, replaces `reset` after a failure, and is called again until the retry is due. It
+     * may keep resources until the next `reset`. */
+    void (*back_off)(struct lsmi_table_job *job);
     /* Returns the bytes processed for the current item. NULL if the job is not throttled. */
-    uint64_t (*bytes_moved)(struct lsm_table *table);
+    uint64_t (*bytes_moved)(struct lsmi_table_job *job);
     /* Returns whether the next item must start without waiting for its turn. It may be NULL. */
-    bool (*is_urgent)(struct lsm_table *table);
+    bool (*is_urgent)(struct lsmi_table_job *job);
 };
 struct lsmi_table_job {
     struct base_job base;
@@ -159,10 +166,13 @@ struct lsmi_table_job {
     uint64_t charged_bytes; /* of the current item, for which the throttle has been charged */
     /* backoff delay (0 unless the last attempt failed) and its end */
     uint64_t retry_ns, retry_due_ns;
+    bool is_blocked;      /* LSMI_PICK has found work that must wait, and is to be repeated soon */
+    bool has_short_items; /* it may use the last of the store's turns; constant */
     /* Protected by table->lock: */
     /* `posted`: the job is queued or running. `again`: it was requested while posted. */
     bool posted, again;
     bool failing;             /* waiting for a retry */
+    bool fails_to_commit;     /* the last failure was in LSMI_COMMIT */
     bool stopped;             /* an input is corrupt */
     bool is_abandoned;        /* the current item is to be given up, unless it is being committed */
     uint64_t requested, done; /* flushes or major compactions that were requested, and completed */
@@ -196,16 +206,36 @@ struct lsmi_space_limit {
     uint64_t failed_bytes, failed_free_bytes, failed_ns;
 };
 
-/* The job that runs a table's compactions and salvages (lsm/jobs/compaction_schedule.c). */
+/* The bits of lsm_sstable.claims (lsm/jobs/compaction_choice.c). They change under table->lock. */
+enum lsmi_claim {
+    LSMI_CLAIM_INPUT = 1,   /* it is the input of a job, or was that of a committed compaction */
+    LSMI_CLAIM_MAJOR = 2,   /* the running major compaction or cleanup has yet to handle it */
+    LSMI_CLAIM_REWRITE = 4, /* the requested rewrite has yet to handle it */
+};
+
+/* A table's compaction jobs, which run concurrently. The first serves requests and salvages. The
+ * others run automatic compactions, and the second only those of small inputs. */
+enum { LSMI_FOR_REQUESTS, LSMI_FOR_SMALL_MERGES, LSMI_COMPACTION_JOBS = 4 };
+
+/* One of a table's compaction jobs (lsm/jobs/compaction_schedule.c). Unless a lock is named, only
+ * the job's steps use a member. */
 struct lsmi_compact {
     struct lsmi_table_job job;
     struct lsmi_desc *desc;
     struct lsmi_owned *owned;
     struct lsm_sstable **inputs; /* references, sorted by id */
     size_t input_count;
-    uint64_t input_bytes; /* total file size of the inputs */
-    uint64_t id_limit;    /* above the ids of the SSTables from which the inputs were chosen */
+    uint64_t input_bytes;    /* total file size of the inputs */
+    uint64_t id_limit;       /* above the ids of the SSTables from which the inputs were chosen */
+    uint64_t reserved_bytes; /* its part of store->compacting_bytes */
     enum lsm_task_kind kind;
+    enum lsmi_extent extent;
+    /* The request that the compaction serves: its lsmi_claim or 0, its options, and the size of its
+     * SSTables at its start and before this compaction. */
+    unsigned mark;
+    bool merges_shards, only_outdated;
+    uint64_t request_bytes, remaining_bytes;
+    bool is_salvage;
     bool drops_unread;               /* the inputs have expired, so there is no merge */
     enum model_overlapping shadowed; /* what to remove because other SSTables make it obsolete */
     int64_t gc_before_s;             /* the merge purges tombstones from before this time */
@@ -218,12 +248,9 @@ struct lsmi_compact {
     struct lsmi_version *version;
     struct lsm_sstable **neighbours;
     size_t neighbour_count, neighbour_cap;
-    /* The value of job.requested that the running major compaction serves, or 0 if none is running.
-     * It rewrites the SSTables with ids below `major_id_limit`. */
-    uint64_t major, major_id_limit;
     uint64_t free_bytes; /* free disk space when the inputs were chosen */
     struct lsmi_space_limit space;
-    uint64_t pending;          /* compactions that the planner last found due; under table->lock */
+    struct lsm_task task;      /* under table->lock; zeroed unless a merge is running */
     struct lsmi_walk *salvage; /* if not NULL, reads the only input, which is corrupt */
     struct lsmi_fences lost;   /* what the salvage has skipped */
 };
@@ -256,10 +283,17 @@ struct lsmi_owned {
 struct lsmi_maintenance {
     _Atomic uint64_t wake_ns; /* when the table needs the timer, or LSMI_NEVER_NS */
     bool is_auto_enabled;
-    atomic_uint split_calls;    /* running calls of lsm_compact_and_split */
-    uint64_t paused_until_ns;   /* no automatic compaction starts before this monotonic time */
-    enum lsm_task_kind running; /* valid while table->compact_inputs is not 0 */
-    unsigned major_kinds;       /* the kinds, as bits, that the requested major compaction serves */
+    uint64_t paused_until_ns; /* no automatic compaction starts before this monotonic time */
+    /* The kinds, as bits, of all outstanding requests for major compactions, and of those that the
+     * running one does not serve. */
+    unsigned major_kinds, next_kinds;
+    /* The running major compaction: the value of job.requested that it serves, or 0 if there is
+     * none, its lsm_sstable_info.major_id, and the size of its SSTables. Only the job for requests
+     * changes these, and may read them without the lock. */
+    uint64_t major, major_id, major_bytes;
+    uint64_t pending;    /* merges that the planner last found due */
+    size_t runs_at_rest; /* the table's sorted runs when compaction had last caught up */
+    atomic_uint lag;     /* the runs that it has gained since (lsmi_set_compaction_lag) */
     uint32_t stops[LSM_TASK_KIND_COUNT]; /* calls of lsm_stop_tasks */
 };
 
@@ -331,12 +365,11 @@ struct lsm_table {
     _Atomic uint64_t removal_epoch;
     struct lsmi_capture capture;
     struct lsmi_flush flush;
-    struct lsmi_compact compact;
+    struct lsmi_compact compactions[LSMI_COMPACTION_JOBS];
     struct lsmi_index_job index_job;
     struct lsmi_maintenance maintenance;
-    struct lsm_task verification;          /* progress of lsm_verify; total is 0 when idle */
-    uint64_t indexing_sstable_id;          /* id of the SSTable being indexed, or 0 */
-    uint64_t compact_size, compact_inputs; /* of the running compaction, or 0 */
+    struct lsm_task verification; /* progress of lsm_verify; total is 0 when idle */
+    uint64_t indexing_sstable_id; /* id of the SSTable being indexed, or 0 */
     _Atomic uint64_t reads, writes, compacted_bytes, batched_major_compactions;
     struct lsmi_timings timings;
     /* What lsm_reclaim_space() last saw of `writes`, and the tombstones that it has attended to. */
@@ -355,7 +388,9 @@ struct lsm_store {
     struct lsmi_dead_cache *dead_ranges;
     pthread_mutex_t manifest_lock;
     struct lsmi_manifest manifest;
-    uint64_t next_id; /* id of the next SSTable; under manifest_lock */
+    uint64_t next_id;               /* id of the next SSTable; under manifest_lock */
+    uint64_t first_new_id;          /* its value when the store was opened */
+    _Atomic uint64_t sstable_bytes; /* of the current versions of all tables */
     /* A random id that ties repair watermarks to this opening of the store, or 0 before the first
      * repair. Protected by manifest_lock. */
     uint64_t repair_instance_id;
@@ -430,6 +465,14 @@ struct lsm_store {
      * options.compactions_max of them may run. The lock is a leaf lock. */
     pthread_mutex_t queue_lock;
     TAILQ_HEAD(, lsmi_table_job) compaction_queue;
+    /* Under queue_lock: the inputs of the running compactions, in bytes, and the job that has
+     * waited longest for them to shrink, or NULL. */
+    uint64_t compacting_bytes;
+    const struct lsmi_compact *next_compaction;
+    /* The tables whose compaction is behind, and the bytes that compactions must read before
+     * writers to those that are far behind may continue (lsm/jobs/maintenance.c). */
+    atomic_int lagging_tables;
+    _Atomic int64_t write_deficit;
     /* A circular buffer of the latest compactions. queue_lock protects it, and is held to increment
      * `compactions`, which gives the next position. */
     struct lsm_compaction_record history[LSM_HISTORY_MAX];
@@ -443,6 +486,8 @@ int64_t lsmi_get_gc_before(struct lsm_table *table, int32_t gc_grace_s, int64_t 
 struct lsmi_owned *lsmi_owned_new(const struct lsm_token_range *tokens, size_t count);
 struct lsmi_owned *lsmi_owned_acquire(struct lsm_table *table);
 void lsmi_owned_release(struct lsmi_owned *owned);
+/* Returns whether the SSTable has data outside `owned`, or cannot be read. It seeks in the file. */
+bool lsmi_has_unowned_rows(struct lsm_sstable *sst, const struct lsmi_owned *owned);
 /* Makes a durable hard link to a corrupt SSTable in the quarantine directory LSM_SET_ASIDE_DIR, as
  * lsm_table_set_aside does, and logs it. A missing file is not an error. */
 int lsmi_set_aside_corrupt(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err);
@@ -763,9 +808,9 @@ BASE_MUST int lsmi_changes_lock_log(struct lsmi_changes *changes, const struct l
 
 /* write.c: the order of changes (lsm/cdc/effect.h). */
 
-/* Records the timestamps of a load's SSTable. Returns whether the table may have newer data. */
-bool lsmi_changes_note_load(struct lsm_table *table, const struct lsm_sstable_info *info,
-                            int64_t now_us);
+/* Records the timestamps of a load's SSTables. Returns whether the table may have newer data. */
+bool lsmi_changes_note_load(struct lsm_table *table, struct lsm_sstable *const *sstables,
+                            size_t count, int64_t now_us);
 /* Appends the effect that one encoded mutation has on the table, or nothing if it has none. */
 BASE_MUST int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
                                       struct base_buf *out, struct base_err *err);
@@ -801,7 +846,37 @@ void lsmi_memtable_retire(struct lsm_store *store, struct lsmi_memtable *mt, boo
 /* lsm/jobs/compaction_schedule.c. */
 
 void lsmi_compact_init(struct lsm_table *table);
-void lsmi_compact_schedule(struct lsm_table *table); /* starts the job if a compaction is due */
+/* Starts the jobs for which work is due, and updates the table's lag. */
+void lsmi_compact_schedule(struct lsm_table *table);
+/* Returns the part of c->free_bytes that compactions may use. The rest is for the commit log and
+ * for flushes. */
+static inline uint64_t lsmi_get_usable_space(const struct lsmi_compact *c)
+{
+    return c->free_bytes - c->free_bytes / 8;
+}
+
+/* lsm/jobs/compaction_choice.c. */
+
+/* These return the limits, in bytes, for one SSTable and for the inputs of one compaction. They grow
+ * with the store, to which the caller may be about to add `added_bytes`. */
+uint64_t lsmi_get_file_size_limit(struct lsm_store *store, uint64_t added_bytes);
+uint64_t lsmi_get_compaction_size_limit(struct lsm_store *store);
+/* Marks the SSTables of the requests that start now, and unmarks those of ended ones. `c` is the job
+ * for requests. Under table->lock. */
+void lsmi_update_requests(struct lsmi_compact *c);
+/* Chooses and claims the inputs of the job's next compaction, and describes it in `c`. There may be
+ * none. Fails only with NOMEM. */
+BASE_MUST int lsmi_choose_compaction(struct lsmi_compact *c, const struct lsmi_version *version,
+                                     struct base_err *err);
+/* Returns false if the chosen inputs are already as the request wants them. It may read them. */
+bool lsmi_is_compaction_needed(const struct lsmi_compact *c);
+/* Returns a corrupt SSTable whose rewrite is due, or NULL. */
+struct lsm_sstable *lsmi_find_sstable_to_salvage(const struct lsmi_version *version);
+/* Returns the work that no job has claimed, whether it fits on the disk or not. Arms the timer. */
+struct lsmi_due_compactions {
+    bool has_salvage, has_automatic;
+    uint64_t merge_count; /* of the strategy */
+} lsmi_find_due_compactions(struct lsm_table *table);
 
 /* lsm/jobs/maintenance.c. */
 
@@ -809,13 +884,22 @@ void lsmi_compact_schedule(struct lsm_table *table); /* starts the job if a comp
  * continue, or 0 if they may now. */
 uint64_t lsmi_throttle_charge(struct lsm_store *store, uint64_t bytes);
 
+/* Records by how many sorted runs the table's compaction is behind. A small lag gives all compactions
+ * normal priority, and one above LSMI_LAG_SLOWS_WRITERS also slows down the table's writers. */
+enum { LSMI_LAG_RAISES_PRIORITY = 6, LSMI_LAG_SLOWS_WRITERS = 24 };
+void lsmi_set_compaction_lag(struct lsm_table *table, unsigned lag);
+/* Delays a thread that has written `bytes` to a table with such a lag, until compaction has made
+ * corresponding progress. Waits at most for `timeout_ns` and LSMI_POLL_NS. No lock may be held. */
+void lsmi_slow_down_writer(struct lsm_store *store, unsigned lag, size_t bytes,
+                           uint64_t timeout_ns);
+
 /* Returns whether the table may start a compaction by itself now. */
 bool lsmi_may_compact_automatically(struct lsm_table *table);
 /* Requests a major compaction on behalf of `kind`. The caller holds table->lock, and afterwards
  * calls lsmi_compact_schedule. */
 void lsmi_request_major(struct lsm_table *table, enum lsm_task_kind kind);
-/* Adds the compaction that the table has just committed to the statistics and the history. */
-void lsmi_record_compaction(struct lsm_table *table, uint64_t output_bytes);
+/* Adds the compaction that the job has just committed to the statistics and the history. */
+void lsmi_record_compaction(const struct lsmi_compact *c, uint64_t output_bytes);
 /* Requests a major compaction and waits for it, as lsm_compact does. */
 BASE_MUST int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind,
                              const struct lsm_wait *wait, struct base_err *err);
@@ -826,13 +910,10 @@ BASE_MUST int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind,
 BASE_MUST int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
                                void (*withdraw)(struct lsm_table *table), const char *busy_text,
                                const struct lsm_wait *wait, struct base_err *err);
-/* Returns the kind under which the requested major compaction runs. */
-enum lsm_task_kind lsmi_get_major_kind(struct lsm_table *table);
-/* Returns the next SSTable of the requested rewrite and copies the request to *out. Returns NULL if
- * there is no request, or if it is complete, which it then reports to the waiting thread. Only the
- * compaction job calls this. */
-struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi_version *version,
-                                      const struct lsm_table_desc *desc, struct lsmi_request *out);
+/* Returns the kind under which a major compaction runs that serves these kinds, which are bits. It
+ * merges shards for LSMI_MERGING_KINDS, and otherwise only rewrites files with unowned rows. */
+enum { LSMI_MERGING_KINDS = 1 << LSM_TASK_MAJOR_COMPACTION | 1 << LSM_TASK_TOMBSTONE_COMPACTION };
+enum lsm_task_kind lsmi_get_major_kind(unsigned kinds);
 
 /* Adds a table to store->dropped_ids (table.c). */
 void lsmi_note_dropped_table(struct lsm_store *store, struct base_uuid id);

@@ -104,6 +104,8 @@ struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
     BASE_ASSERT(next->sstable_count + change.removed_count == from->sstable_count);
     for (size_t i = 0; i < change.added_count; i++)
         next->sstables[next->sstable_count++] = lsmi_sst_acquire(change.added[i]);
+    for (size_t i = 0; i < next->sstable_count; i++)
+        next->sstable_bytes += next->sstables[i]->info.file_size;
 
     build_runs(next);
     return next;
@@ -159,6 +161,7 @@ struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_vers
     struct lsmi_version *old = table->version;
     lsmi_snapshots_pin_table(table);
     table->version = version;
+    table->store->sstable_bytes += version->sstable_bytes - old->sstable_bytes;
     table->generation++;
     lsmi_fences_prune(table);
     adopt_sstables(table);
@@ -303,8 +306,12 @@ void lsmi_table_release(struct lsm_table *table)
 {
     if (!table || atomic_fetch_sub(&table->refs, 1) > 1)
         return;
-    BASE_ASSERT(!table->flush.job.posted && !table->compact.job.posted &&
-                !table->index_job.job.posted);
+    BASE_ASSERT(!table->flush.job.posted && !table->index_job.job.posted);
+    for (size_t i = 0; i < LSMI_COMPACTION_JOBS; i++)
+        BASE_ASSERT(!table->compactions[i].job.posted);
+
+    lsmi_set_compaction_lag(table, 0);
+    table->store->sstable_bytes -= table->version ? table->version->sstable_bytes : 0;
     lsmi_version_release(table->version);
     lsmi_desc_release(table->desc);
     lsmi_owned_release(table->owned);
@@ -422,6 +429,8 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
         lsmi_table_release(table);
         return NULL;
     }
+    store->sstable_bytes += table->version->sstable_bytes;
+    table->maintenance.runs_at_rest = table->version->run_count;
     adopt_sstables(table);
     return table;
 }

@@ -215,6 +215,7 @@ struct group_index {
     size_t *bucket_sizes;
     unsigned bucket_bits;
     size_t truncated_count;      /* mutations that are stamped before their table's truncation */
+    unsigned lag;                /* the greatest compaction lag of their tables */
     bool has_cdc_table;          /* a mutation's table captures changes */
     bool has_undecided;          /* such a mutation has no epoch stamp */
     struct model_mutation first; /* saves decoding a group of one mutation twice */
@@ -240,7 +241,7 @@ static bool init_index(struct group_index *index, size_t count)
         bits++;
 
     index->bucket_bits = bits;
-    index->truncated_count = 0;
+    index->truncated_count = index->lag = 0;
     index->has_cdc_table = index->has_undecided = false;
 
     if (count <= INLINE_ENTRIES) {
@@ -306,6 +307,8 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
             return lsm_table_check_epoch(table, epoch, err);
         BASE_TRY(lsmi_table_check_suspended(table, err));
 
+        const unsigned lag = atomic_load_explicit(&table->maintenance.lag, memory_order_relaxed);
+        index->lag = lag > index->lag ? lag : index->lag;
         index->truncated_count += model_mutation_is_truncated(&m, truncated);
         if (BASE_UNLIKELY(table->capture.log != NULL)) {
             index->has_cdc_table = true;
@@ -729,7 +732,11 @@ static int write_group(struct lsm_store *store, enum write_kind kind, uint64_t e
 
     if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))
         lsmi_space_note_rejected_write(store, err);
-    return BASE_LIKELY(rc == BASE_OK) ? finish_write(store, &w, err) : rc;
+    if (BASE_LIKELY(rc == BASE_OK))
+        rc = finish_write(store, &w, err);
+    if (BASE_UNLIKELY(index.lag > LSMI_LAG_SLOWS_WRITERS) && rc == BASE_OK)
+        lsmi_slow_down_writer(store, index.lag, group.len, timeout_ns);
+    return rc;
 }
 
 int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
@@ -759,7 +766,8 @@ bool lsm_write_may_wait(struct lsm_store *store, size_t size_bytes)
     uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
     if (!store->replayed || store->options.sync == LSM_SYNC_BATCH ||
         used >= store->options.memtable_size_max || atomic_load(&store->held_until_ns) ||
-        lsmi_changes_needs_drain(&store->changes))
+        lsmi_changes_needs_drain(&store->changes) ||
+        (store->lagging_tables > 0 && store->write_deficit > 0))
         return true;
     if (pthread_rwlock_tryrdlock(&store->write_gate) != 0)
         return true;
@@ -887,11 +895,18 @@ int lsm_changes_order_group(struct lsm_store *store, int64_t now_us, bool keeps_
     return rc;
 }
 
-bool lsmi_changes_note_load(struct lsm_table *table, const struct lsm_sstable_info *info,
-                            int64_t now_us)
+bool lsmi_changes_note_load(struct lsm_table *table, struct lsm_sstable *const *sstables,
+                            size_t count, int64_t now_us)
 {
+    int64_t ts_min = INT64_MAX, ts_max = INT64_MIN;
+    for (size_t i = 0; i < count; i++) {
+        const struct lsm_sstable_info *info = lsmi_sst_info(sstables[i]);
+        ts_min = info->ts_min < ts_min ? info->ts_min : ts_min;
+        ts_max = info->ts_max > ts_max ? info->ts_max : ts_max;
+    }
+
     init_bounds(table, now_us);
-    return lsmi_bounds_add_range(&table->capture.bounds, info->ts_min, info->ts_max);
+    return lsmi_bounds_add_range(&table->capture.bounds, ts_min, ts_max);
 }
 
 int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,

@@ -355,6 +355,7 @@ static int open_executor(struct node *node, struct base_err *err)
     BASE_TRY(node_executor_open(&node->executor, err));
     node_executor_set_threads_max(node->executor, BASE_LANE_FLUSH, sizes.flush_writers);
     node_executor_set_threads_max(node->executor, BASE_LANE_COMPACT, sizes.compactors);
+    node_executor_set_threads_max(node->executor, BASE_LANE_CATCH_UP, sizes.compactors);
     return BASE_OK;
 }
 

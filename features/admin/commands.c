@@ -150,12 +150,10 @@ const struct admini_command admini_commands[] = {
       .group = NODE_GROUP_MAINTENANCE,
       .summary = "Run a major compaction",
       .description =
-          "Merges all SSTables of each table into one, and blocks until the compaction has "
+          "Merges the SSTables of each table, one token shard at a time, and blocks until it has "
           "finished. Use compactionstats to follow its progress.\n" TABLES_HELP,
       .flags = NODE_COMMAND_FLAGS(
-          {"-s, --split-output", "Divide a size-tiered table into SSTables of 50%, 25% and so on, "
-                                 "down to its min_sstable_size"},
-          JOBS_FLAG),
+          {"-s, --split-output", "Accepted as in nodetool; the output is always split"}, JOBS_FLAG),
       .examples = "ringlet compact lab readings"},
      FOR_SUPERUSER | CHANGES_STATE | USES_TABLES | NEEDS_STORE | LONG_RUNNING,
      0,

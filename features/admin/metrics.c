@@ -210,9 +210,9 @@ static void put_store(struct admini_metrics *sink, struct node *node)
 /* Reports the statistics of the background thread pools, which the executor calls lanes. */
 static void put_thread_pools(struct admini_metrics *sink, struct node *node)
 {
-    static const char *const labels[BASE_LANE_COUNT] = {"pool=\"sync\"", "pool=\"flush\"",
-                                                        "pool=\"compact\"", "pool=\"auth\"",
-                                                        "pool=\"prefetch\""};
+    static const char *const labels[BASE_LANE_COUNT] = {"pool=\"sync\"",     "pool=\"flush\"",
+                                                        "pool=\"compact\"",  "pool=\"auth\"",
+                                                        "pool=\"prefetch\"", "pool=\"catch_up\""};
     struct node_lane_stats s[BASE_LANE_COUNT];
     for (int i = 0; i < BASE_LANE_COUNT; i++)
         node_executor_get_stats(node->executor, (enum base_lane)i, &s[i]);

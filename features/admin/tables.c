@@ -98,7 +98,6 @@ struct maintenance {
     enum { FLUSH, COMPACT, CLEANUP, COLLECT_GARBAGE, UPGRADE } kind;
     enum model_overlapping granularity; /* for garbagecollect */
     bool all;                           /* for upgradesstables */
-    bool splits;                        /* for compact */
 };
 
 static bool is_node_running(void *ctx, double fraction)
@@ -123,8 +122,7 @@ static int maintain_table(struct admini_call *call, struct lsm_table *stored, st
     case FLUSH:
         return lsm_flush(call->node->store, stored, NULL, call->err);
     case COMPACT:
-        return m.splits ? lsm_compact_and_split(stored, &wait, call->err)
-                        : lsm_compact(call->node->store, stored, &wait, call->err);
+        return lsm_compact(call->node->store, stored, &wait, call->err);
     case CLEANUP:
         return lsm_cleanup(call->node->store, stored, &wait, call->err);
     case COLLECT_GARBAGE:
@@ -194,8 +192,8 @@ static bool take_option(struct admini_call *call, const char *short_name, const 
 
 int admini_compact(struct admini_call *call)
 {
-    const bool splits = take_option(call, "-s", "--split-output");
-    return run_maintenance(call, (struct maintenance){.kind = COMPACT, .splits = splits});
+    (void)take_option(call, "-s", "--split-output"); /* the output is always split */
+    return run_maintenance(call, (struct maintenance){.kind = COMPACT});
 }
 
 int admini_garbagecollect(struct admini_call *call)

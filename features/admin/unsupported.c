@@ -65,7 +65,7 @@ static const struct {
     {"clientstats", "--by-protocol --clear-history --client-options",
      "past connections and startup options are not kept; use --all"},
     {"compact", "--user-defined -st --start-token -et --end-token --partition",
-     "a major compaction covers whole tables; garbagecollect needs less space"},
+     "a major compaction covers whole tables, one token shard at a time"},
     {"compactionstats", "-V --vtable", "query system_views.sstable_tasks"},
     {"disablebinary", "-f --force", "clients are always disconnected, so omit it"},
     {"enableauditlog", "--logger --archive-command --max-archive-retries",

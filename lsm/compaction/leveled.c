@@ -67,14 +67,29 @@ static uint64_t get_sstable_size(const struct lsmi_plan *plan)
     return size > least ? size : least;
 }
 
-/* Plans to merge `files` with the SSTables that they overlap in level `n`, if they all fit. */
+/* Returns the layout for level `n`. A file of an upper level overlaps about ten times its size in
+ * the next one, so it must be smaller than the store's limit for one file. */
+static struct lsmi_layout get_layout(const struct lsmi_plan *plan, size_t n)
+{
+    const uint64_t size = get_sstable_size(plan),
+                   limit = n == LAST_LEVEL ? plan->file_size : plan->file_size / 4 + 1;
+    return (struct lsmi_layout){.level = (uint32_t)n, .size_max = size < limit ? size : limit};
+}
+
+static bool has_busy_file(const struct lsmi_candidate *files, size_t count)
+{
+    while (count > 0 && !files[count - 1].is_busy)
+        count--;
+    return count > 0;
+}
+
+/* Plans to merge `files` with the SSTables that they overlap in level `n`, if they all fit and none
+ * is busy. */
 static bool plan_merge_into(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t count,
                             const struct level *levels, size_t n)
 {
     const struct level *level = &levels[n];
-    struct lsmi_span span = {files[0].info->token_min, INT64_MIN};
-    for (size_t i = 0; i < count; i++)
-        span.last = files[i].info->token_max > span.last ? files[i].info->token_max : span.last;
+    const struct lsmi_span span = lsmi_get_span(files, count, false);
 
     size_t begin = 0, end;
     while (begin < level->count && level->files[begin].info->token_max < span.first)
@@ -82,20 +97,37 @@ static bool plan_merge_into(struct lsmi_plan *plan, struct lsmi_candidate *files
     for (end = begin; end < level->count && lsmi_overlaps(&level->files[end], span);)
         end++;
 
-    if (lsmi_sum_sizes(files, count) + lsmi_sum_sizes(level->files + begin, end - begin) >
-        plan->space)
+    if (has_busy_file(files, count) || has_busy_file(level->files + begin, end - begin) ||
+        lsmi_sum_sizes(files, count) + lsmi_sum_sizes(level->files + begin, end - begin) >
+            plan->space)
         return false;
 
     for (size_t i = 0; i < count; i++)
         lsmi_plan_add(plan, &files[i]);
     for (size_t i = begin; i < end; i++)
         lsmi_plan_add(plan, &level->files[i]);
-    plan->layout = (struct lsmi_layout){.level = (uint32_t)n, .size_max = get_sstable_size(plan)};
+    plan->layout = get_layout(plan, n);
     return true;
 }
 
-/* Plans to merge all of level 0 into the smallest level whose limit it does not exceed. If too many
- * of its SSTables overlap, or the disk is too full, merges some of them with each other instead. */
+/* Returns whether the first `count` files of level 0 may leave it without the rest. Two files that
+ * count as level 0 because they overlap must leave together, or they would overlap again. */
+static bool is_separable(const struct level *first, size_t count)
+{
+    int64_t last = INT64_MIN;
+    for (size_t i = 0; i < first->count; i++) {
+        const struct lsm_sstable_info *info = first->files[i].info;
+        if (info->level > 0 && i >= count)
+            return info->token_min > last;
+        last = info->level > 0 && info->token_max > last ? info->token_max : last;
+    }
+    return true;
+}
+
+/* Plans to merge level 0, or as much of it as fits, into the smallest level whose limit it does not
+ * exceed. If the last level is too large for that, the one above takes the data and passes it on
+ * file by file. If too many SSTables of level 0 overlap, or one is busy, or the disk is too full,
+ * merges some of them with each other instead. */
 static bool plan_level_0(struct lsmi_plan *plan, const struct level *levels)
 {
     const struct level *first = &levels[0];
@@ -104,12 +136,24 @@ static bool plan_level_0(struct lsmi_plan *plan, const struct level *levels)
     size_t n = 1;
     while (n < LAST_LEVEL && levels[n].size_max < first->size)
         n++;
-    if (lsmi_find_deepest_overlap(plan, first->files, first->count, &token) <= limit &&
-        plan_merge_into(plan, first->files, first->count, levels, n))
-        return true;
+
+    const bool may_leave =
+        !has_busy_file(first->files, first->count) &&
+        lsmi_find_deepest_overlap(plan, first->files, first->count, &token) <= limit;
+    for (size_t count = first->count; may_leave && count > 0; count /= 2)
+        if (is_separable(first, count) &&
+            (plan_merge_into(plan, first->files, count, levels, n) ||
+             (n == LAST_LEVEL && plan_merge_into(plan, first->files, count, levels, n - 1))))
+            return true;
+
+    size_t idle = 0;
+    for (size_t i = 0; i < first->count; i++) {
+        first->files[i].bucket = first->files[i].is_busy;
+        idle += !first->files[i].is_busy;
+    }
     lsmi_sort_by_size(first->files, first->count);
-    return lsmi_plan_size_tiers(plan, first->files, first->count) ||
-           (first->count > limit && lsmi_plan_take(plan, first->files, limit, 2));
+    return lsmi_plan_size_tiers(plan, first->files, idle) ||
+           lsmi_plan_shards(plan, first->files, idle, limit + 1, limit);
 }
 
 /* Plans to move the SSTable of level `n` down that overlaps the fewest bytes per byte moved. */
@@ -122,14 +166,17 @@ static bool plan_level(struct lsmi_plan *plan, const struct level *levels, size_
 
     for (struct lsmi_candidate *file = from->files; file < from->files + from->count; file++) {
         uint64_t size = file->info->file_size;
+        bool is_busy = file->is_busy;
         while (begin < to->count && to->files[begin].info->token_max < file->info->token_min)
             begin++;
         for (size_t i = begin;
-             i < to->count && to->files[i].info->token_min <= file->info->token_max; i++)
+             i < to->count && to->files[i].info->token_min <= file->info->token_max; i++) {
             size += to->files[i].info->file_size;
+            is_busy |= to->files[i].is_busy;
+        }
 
         double cost = (double)size / (double)file->info->file_size;
-        if (size <= plan->space && (!best || cost < best_cost)) {
+        if (!is_busy && size <= plan->space && (!best || cost < best_cost)) {
             best = file;
             best_cost = cost;
         }
@@ -184,27 +231,33 @@ static void plan_next(struct lsmi_plan *plan)
             n = urgency[i] > urgency[n] ? i : n;
         if (urgency[n] == 0 || (n == 0 ? plan_level_0(plan, levels) : plan_level(plan, levels, n)))
             return;
-        urgency[n] = 0; /* it does not fit into the free space */
+        urgency[n] = 0; /* it does not fit, or its files are busy */
     }
 }
 
-/* The output of a major compaction is the last level. Other outputs go to the lowest level of the
- * inputs if they cannot overlap the rest of that level, and otherwise to level 0. */
+/* The output of a compaction that no other file overlaps belongs to the last level. Other outputs go
+ * to the lowest level of the inputs if they cannot overlap the rest of that level, and otherwise to
+ * level 0. Files that were flushed during a major compaction do not count. */
 static void plan_rewrite(struct lsmi_plan *plan)
 {
     struct level levels[LSM_LEVEL_COUNT];
     sort_into_levels(plan, levels);
     const struct lsmi_span span = lsmi_get_input_span(plan);
-    int64_t n = plan->input_count == plan->count ? LAST_LEVEL : 0;
-    for (size_t i = 0; i < plan->count; i++)
-        if (plan->files[i].is_input && plan->files[i].bucket > n)
-            n = plan->files[i].bucket;
-    for (size_t i = 0; i < levels[n].count; i++)
-        if (!levels[n].files[i].is_input && lsmi_overlaps(&levels[n].files[i], span))
-            return;
-    if (n > 0)
-        plan->layout =
-            (struct lsmi_layout){.level = (uint32_t)n, .size_max = get_sstable_size(plan)};
+    bool is_overlapped[LSM_LEVEL_COUNT] = {0}, is_alone = true;
+    size_t n = 0;
+
+    for (const struct lsmi_candidate *f = plan->files; f < plan->files + plan->count; f++) {
+        if (f->is_input) {
+            n = (size_t)f->bucket > n ? (size_t)f->bucket : n;
+        } else if (lsmi_overlaps(f, span)) {
+            is_overlapped[f->bucket] = true;
+            is_alone &= f->is_busy && f->bucket < LAST_LEVEL;
+        }
+    }
+
+    n = is_alone ? LAST_LEVEL : n;
+    if (n > 0 && !is_overlapped[n])
+        plan->layout = get_layout(plan, n);
 }
 
 const struct lsmi_strategy lsmi_leveled = {.plan_next = plan_next, .plan_rewrite = plan_rewrite};

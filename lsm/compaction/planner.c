@@ -7,6 +7,7 @@
 /* With fewer partitions, an SSTable's first and last token do not show which part of the ring it
  * was written for. */
 enum { SPAN_PARTITIONS_MIN = 8 };
+#define FILE_SIZE_MAX (UINT64_C(1) << 30)
 
 static const struct lsmi_strategy *const strategies[MODEL_STRATEGY_COUNT] = {
     [MODEL_STRATEGY_SIZE_TIERED] = &lsmi_size_tiered,
@@ -15,11 +16,39 @@ static const struct lsmi_strategy *const strategies[MODEL_STRATEGY_COUNT] = {
     [MODEL_STRATEGY_UNIFIED] = &lsmi_unified,
 };
 
+uint64_t lsmi_get_file_size(const struct model_compaction *options, uint64_t file_size)
+{
+    /* The unified strategy has options for the size of its largest files. */
+    return file_size < FILE_SIZE_MAX || options->strategy == MODEL_STRATEGY_UNIFIED ? file_size
+                                                                                    : FILE_SIZE_MAX;
+}
+
+/* Gives the layout a size limit, unless the strategy has decided on one. */
+static void limit_size(struct lsmi_plan *plan)
+{
+    if (!plan->layout.size_max)
+        plan->layout.size_max = lsmi_get_file_size(plan->options, plan->file_size);
+}
+
+void lsmi_omit_busy(struct lsmi_plan *plan)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < plan->count; i++)
+        if (!plan->files[i].is_busy)
+            plan->files[kept++] = plan->files[i];
+    plan->busy_count += plan->count - kept;
+    plan->count = kept;
+}
+
 void lsmi_plan_next(struct lsmi_plan *plan)
 {
     BASE_ASSERT(plan->input_count == 0);
+    if (plan->options->strategy != MODEL_STRATEGY_LEVELED) /* its levels include busy files */
+        lsmi_omit_busy(plan);
     if (plan->count > 0)
         strategies[plan->options->strategy]->plan_next(plan);
+
+    limit_size(plan);
     BASE_ASSERT(plan->input_bytes <= plan->space);
 }
 
@@ -29,38 +58,43 @@ void lsmi_plan_rewrite(struct lsmi_plan *plan)
     BASE_ASSERT(plan->input_count > 0);
     if (strategy->plan_rewrite)
         strategy->plan_rewrite(plan);
+    limit_size(plan);
 }
 
-void lsmi_plan_major(struct lsmi_plan *plan, uint64_t id_limit)
+void lsmi_plan_major(struct lsmi_plan *plan)
 {
-    /* Files that have been rewritten come last. They are merged again if there is space, because
-     * their tombstones may delete rows of the others. */
-    for (size_t i = 0; i < plan->count; i++)
-        plan->files[i].bucket = plan->files[i].info->id >= id_limit;
-    lsmi_sort_by_size(plan->files, plan->count);
-    if (plan->count == 0 || plan->files[0].info->id >= id_limit) {
-        lsmi_plan_window_split(plan); /* a merge writes only a limited number of windows */
-        return;
+    size_t count = 0;
+    for (size_t i = 0; i < plan->count; i++) {
+        plan->files[i].bucket = plan->files[i].is_busy;
+        count += !plan->files[i].is_busy;
     }
-    for (size_t i = 0; i < plan->count; i++)
-        if (i == 0 || lsmi_plan_has_space(plan, &plan->files[i]))
-            lsmi_plan_add(plan, &plan->files[i]);
-    plan->pending++;
+    lsmi_sort_by_token(plan->files, plan->count);
+
+    plan->row_bytes_max = UINT64_MAX;
+    if (!lsmi_plan_shards(plan, plan->files, count, 1, SIZE_MAX))
+        return;
+
+    const uint64_t shard_count = plan->layout.shard_count;
     lsmi_plan_rewrite(plan);
+    if (plan->extent == LSMI_EXTENT_DIVISION)
+        plan->layout.shard_count = shard_count;
 }
 
-struct lsmi_layout lsmi_plan_flush(const struct model_compaction *options, uint64_t size_bytes)
+struct lsmi_layout lsmi_plan_flush(const struct model_compaction *options, uint64_t size_bytes,
+                                   uint64_t file_size)
 {
     const struct lsmi_strategy *strategy = strategies[options->strategy];
-    return strategy->plan_flush ? strategy->plan_flush(options, size_bytes)
-                                : (struct lsmi_layout){0};
+    struct lsmi_layout layout =
+        strategy->plan_flush ? strategy->plan_flush(options, size_bytes) : (struct lsmi_layout){0};
+    layout.size_max = lsmi_get_file_size(options, file_size);
+    return layout;
 }
 
 /* Choosing inputs. */
 
 void lsmi_plan_add(struct lsmi_plan *plan, struct lsmi_candidate *file)
 {
-    BASE_ASSERT(!file->is_input);
+    BASE_ASSERT(!file->is_input && !file->is_busy);
     file->is_input = true;
     plan->input_count++;
     plan->input_bytes += file->info->file_size;
@@ -109,6 +143,14 @@ static int compare_sizes(const void *a, const void *b)
                : COMPARE(x->info->id, y->info->id);
 }
 
+static int compare_densities(const void *a, const void *b)
+{
+    const struct lsmi_candidate *x = a, *y = b;
+    const double first = lsmi_get_density(x->info), second = lsmi_get_density(y->info);
+    const int order = x->bucket == y->bucket ? COMPARE(first, second) : 0;
+    return order ? order : compare_sizes(a, b);
+}
+
 static int compare_first_tokens(const void *a, const void *b)
 {
     const struct lsmi_candidate *x = a, *y = b;
@@ -127,6 +169,11 @@ void lsmi_sort_by_size(struct lsmi_candidate *files, size_t count)
     qsort(files, count, sizeof *files, compare_sizes);
 }
 
+void lsmi_sort_by_density(struct lsmi_candidate *files, size_t count)
+{
+    qsort(files, count, sizeof *files, compare_densities);
+}
+
 void lsmi_sort_by_token(struct lsmi_candidate *files, size_t count)
 {
     qsort(files, count, sizeof *files, compare_first_tokens);
@@ -142,12 +189,12 @@ size_t lsmi_find_bucket_end(const struct lsmi_plan *plan, size_t begin)
 
 /* Token spans. */
 
-struct lsmi_span lsmi_get_input_span(const struct lsmi_plan *plan)
+struct lsmi_span lsmi_get_span(const struct lsmi_candidate *files, size_t count, bool only_inputs)
 {
     struct lsmi_span span = {INT64_MAX, INT64_MIN};
-    for (size_t i = 0; i < plan->count; i++) {
-        const struct lsm_sstable_info *info = plan->files[i].info;
-        if (!plan->files[i].is_input)
+    for (size_t i = 0; i < count; i++) {
+        const struct lsm_sstable_info *info = files[i].info;
+        if (only_inputs && !files[i].is_input)
             continue;
         span.first = info->token_min < span.first ? info->token_min : span.first;
         span.last = info->token_max > span.last ? info->token_max : span.last;
@@ -161,6 +208,16 @@ double lsmi_get_density(const struct lsm_sstable_info *info)
         return (double)info->file_size;
     double share = (double)((uint64_t)info->token_max - (uint64_t)info->token_min) / 0x1p64;
     return (double)info->file_size / share;
+}
+
+/* The cost of a rewrite depends on the rows, of which a columnar file holds far more per byte. Such
+ * a file therefore counts as at least a third of its rows' bytes, which is about what row blocks
+ * compress to. */
+bool lsmi_is_cheap(const struct lsm_sstable_info *info, const struct model_compaction *options)
+{
+    const uint64_t as_rows = info->columnar_block_count ? info->data_bytes_uncompressed / 3 : 0;
+    const double factor = as_rows > info->file_size ? (double)as_rows / (double)info->file_size : 1;
+    return lsmi_get_density(info) * factor < (double)options->min_sstable_size;
 }
 
 size_t lsmi_find_deepest_overlap(const struct lsmi_plan *plan, const struct lsmi_candidate *files,

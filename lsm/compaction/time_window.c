@@ -5,7 +5,7 @@
  *  1. An SSTable that spans several windows is split. Such files come from streaming, bulk loads,
  *     another strategy, or a flush or compaction with more windows than it could write at once.
  *  2. The SSTables of one window are merged. The current window is size-tiered. An older window is
- *     merged into one file, except that a large file is not rewritten for a few late writes.
+ *     merged into one sorted run, except that a large run is not rewritten for a few late writes.
  *  3. If there are more than WINDOWS_MAX windows, neighbouring ones are merged. Clients choose the
  *     timestamps, so nothing else limits the number of files.
  *
@@ -16,8 +16,8 @@
 
 enum {
     WINDOWS_MAX = 400,
-    /* An old window's largest SSTable is rewritten when it is at most this many times as large as
-     * the others together. */
+    /* An old window's run is merged with the next smaller one if it is at most this many times as
+     * large. */
     REWRITE_RATIO_MAX = 8,
 };
 
@@ -35,14 +35,14 @@ static bool is_mixed(const struct lsm_sstable_info *info, int64_t length)
     return info->window_length != length && !lsmi_is_one_window(info->ts_min, info->ts_max, length);
 }
 
-/* Puts each file into the window of its greatest timestamp, sorts the files by window and size, and
+/* Puts each file into the window of its greatest timestamp, sorts the files by window and density, and
  * returns the number of windows. */
 static size_t sort_into_windows(struct lsmi_plan *plan, int64_t length)
 {
     size_t count = 0;
     for (size_t i = 0; i < plan->count; i++)
         plan->files[i].bucket = lsmi_get_window(plan->files[i].info->ts_max, length);
-    lsmi_sort_by_size(plan->files, plan->count);
+    lsmi_sort_by_density(plan->files, plan->count);
     for (size_t i = 0; i < plan->count; i = lsmi_find_bucket_end(plan, i))
         count++;
     return count;
@@ -53,7 +53,7 @@ static void plan_split(struct lsmi_plan *plan, size_t window_count, int64_t leng
 {
     const size_t limit = (size_t)plan->options->max_threshold;
     size_t mixed = 0;
-    if (window_count + LSMI_WINDOW_WRITERS_MAX > WINDOWS_MAX)
+    if (window_count + plan->busy_count + LSMI_WINDOW_WRITERS_MAX > WINDOWS_MAX)
         return;
     for (size_t i = 0; i < plan->count; i++) {
         if (!is_mixed(plan->files[i].info, length))
@@ -66,20 +66,17 @@ static void plan_split(struct lsmi_plan *plan, size_t window_count, int64_t leng
     plan->layout.window_length = plan->input_count ? length : 0;
 }
 
-/* Plans to merge the smallest SSTables of a window that no longer receives regular writes. */
+/* Plans to merge the runs of a window that no longer receives regular writes. */
 static void plan_old_window(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t count)
 {
-    uint64_t smaller = files[0].info->file_size;
-    size_t wanted = 0;
-    for (size_t i = 1; i < count && i < (size_t)plan->options->max_threshold; i++) {
-        uint64_t size = files[i].info->file_size;
-        if (lsmi_get_rewrite_size(files[i].info) < (uint64_t)plan->options->min_sstable_size ||
-            size / REWRITE_RATIO_MAX <= smaller)
-            wanted = i + 1;
-        smaller += size;
+    for (size_t begin = 0, end = 1; begin < count; begin = end++) {
+        while (end < count && (lsmi_is_cheap(files[end].info, plan->options) ||
+                               lsmi_get_density(files[end].info) / REWRITE_RATIO_MAX <=
+                                   lsmi_get_density(files[end - 1].info)))
+            end++;
+        (void)lsmi_plan_shards(plan, files + begin, end - begin, 2,
+                               (size_t)plan->options->max_threshold);
     }
-    plan->pending += wanted > 0;
-    (void)lsmi_plan_take(plan, files, wanted, 2);
 }
 
 /* Plans to merge the SSTables within a window, the newest window first. The current window is the
@@ -112,22 +109,30 @@ static void plan_windows(struct lsmi_plan *plan, int64_t length)
     plan->layout.window_length = plan->input_count && !has_mixed_input ? length : 0;
 }
 
-/* Plans to merge the neighbouring SSTables that are smallest together. */
+/* Plans to merge the neighbouring windows that are smallest together into a single SSTable. Several
+ * SSTables could belong to different windows again. */
 static void plan_excess_windows(struct lsmi_plan *plan, size_t excess)
 {
     const size_t limit = (size_t)plan->options->max_threshold,
                  count = excess < limit ? excess + 1 : limit;
-    uint64_t sum = lsmi_sum_sizes(plan->files, count), best_sum = sum;
-    size_t best = 0;
-    for (size_t i = count; i < plan->count; i++) {
-        sum += plan->files[i].info->file_size - plan->files[i - count].info->file_size;
+    uint64_t best_sum = UINT64_MAX;
+    size_t best = 0, best_end = 0, end = 0;
+    for (size_t i = 1; i < count; i++)
+        end = lsmi_find_bucket_end(plan, end);
+
+    for (size_t begin = 0; end < plan->count; begin = lsmi_find_bucket_end(plan, begin)) {
+        end = lsmi_find_bucket_end(plan, end);
+        const uint64_t sum = lsmi_sum_sizes(plan->files + begin, end - begin);
         if (sum < best_sum) {
             best_sum = sum;
-            best = i + 1 - count;
+            best = begin;
+            best_end = end;
         }
     }
+
     plan->pending += (excess + limit - 1) / limit;
-    (void)lsmi_plan_take(plan, plan->files + best, count, 2);
+    if (lsmi_plan_take(plan, plan->files + best, best_end - best, best_end - best))
+        plan->layout.size_max = UINT64_MAX;
 }
 
 static void plan_next(struct lsmi_plan *plan)
@@ -143,8 +148,10 @@ static void plan_next(struct lsmi_plan *plan)
 void lsmi_plan_window_split(struct lsmi_plan *plan)
 {
     const int64_t length = get_window_length(plan->options);
+    lsmi_omit_busy(plan);
     if (plan->options->strategy == MODEL_STRATEGY_TIME_WINDOW)
         plan_split(plan, sort_into_windows(plan, length), length);
+    plan->layout.size_max = lsmi_get_file_size(plan->options, plan->file_size);
 }
 
 static void plan_rewrite(struct lsmi_plan *plan)

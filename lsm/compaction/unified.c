@@ -123,20 +123,6 @@ static void plan_overlap(struct lsmi_plan *plan, struct lsmi_candidate *files, s
     plan_rewrite(plan);
 }
 
-/* Returns the index after the last file of the group that begins with files[begin]. A group is a
- * set of SSTables of one level that are connected by overlaps. */
-static size_t find_group_end(const struct lsmi_plan *plan, size_t begin)
-{
-    const struct lsmi_candidate *files = plan->files;
-    int64_t last = files[begin].info->token_max;
-    size_t end = begin + 1;
-    for (; end < plan->count && files[end].bucket == files[begin].bucket &&
-           files[end].info->token_min <= last;
-         end++)
-        last = files[end].info->token_max > last ? files[end].info->token_max : last;
-    return end;
-}
-
 /* Prefers the deepest overlap, whose merge helps reads the most, and then the lowest level. */
 static void plan_next(struct lsmi_plan *plan)
 {
@@ -147,15 +133,16 @@ static void plan_next(struct lsmi_plan *plan)
         plan->files[i].bucket = get_level(plan, plan->files[i].info);
     lsmi_sort_by_token(plan->files, plan->count);
 
-    for (size_t begin = 0, end; begin < plan->count; begin = end) {
+    for (size_t begin = 0, end, level_end = 0; begin < plan->count; begin = end) {
         const struct lsmi_candidate *files = plan->files + begin;
-        end = find_group_end(plan, begin);
+        level_end = begin < level_end ? level_end : lsmi_find_bucket_end(plan, begin);
+        end = begin + lsmi_find_shard_end(files, level_end - begin, 0);
         size_t depth = lsmi_find_deepest_overlap(plan, files, end - begin, &token);
         if (depth < get_threshold(plan->options, files[0].bucket))
             continue;
 
         plan->pending++;
-        /* A group that may not fit is tried only if there is no other. */
+        /* A shard that may not fit is tried only if there is no other. */
         depth = lsmi_sum_sizes(files, end - begin) <= plan->space ? depth : 1;
         if (depth > best_depth) {
             best_begin = begin;

@@ -1,5 +1,5 @@
 /* Cleanup, as in `nodetool cleanup`: removes rows outside the token ranges that this node owns.
- * Compaction drops such rows, and a major compaction is requested when a table has any. This file
+ * Every compaction drops such rows, and a cleanup rewrites the SSTables that have any. This file
  * also discards token ranges, and quarantines SSTables ("sets them aside") by hard-linking them
  * into LSM_SET_ASIDE_DIR.
  *
@@ -93,25 +93,54 @@ static int probe_token_range(struct lsm_table *table, int64_t after, int64_t upt
     return *found ? BASE_OK : rc;
 }
 
+/* Returns the tokens before the owned range `i`, or after the last one if `i` is their number. The
+ * result may be empty. */
+static struct lsm_token_range get_gap(const struct lsm_token_range *tokens, size_t count, size_t i)
+{
+    return (struct lsm_token_range){i > 0 ? tokens[i - 1].upto : INT64_MIN,
+                                    i < count ? tokens[i].after : INT64_MAX};
+}
+
+bool lsmi_has_unowned_rows(struct lsm_sstable *sst, const struct lsmi_owned *owned)
+{
+    struct model_read cmd = MODEL_READ_INIT;
+    struct lsmi_sst_source rows = {0};
+    struct model_partition first;
+    bool found = false;
+    cmd.slices = model_slices_all;
+
+    for (size_t i = 0; owned && !found && i <= owned->count; i++) {
+        const struct lsm_token_range gap = get_gap(owned->tokens, owned->count, i);
+        if (gap.after >= gap.upto || gap.after >= sst->info.token_max ||
+            gap.upto < sst->info.token_min)
+            continue;
+
+        cmd.token_after = gap.after;
+        cmd.token_upto = gap.upto;
+        found = lsmi_sst_source_init(&rows, sst, &cmd, NULL) != BASE_OK ||
+                rows.source.ops->partition(&rows.source, &first, NULL) != BASE_OK || first.pkey.len;
+        lsmi_sst_source_fini(&rows);
+    }
+    return found;
+}
+
 /* Sets *found to whether the table has data in a gap between its owned token ranges. */
 static int find_unowned_rows(struct lsm_table *table, bool *found, struct base_err *err)
 {
     struct lsmi_owned *owned = lsmi_owned_acquire(table);
-    int64_t after = INT64_MIN;
     int rc = BASE_OK;
     *found = false;
     for (size_t i = 0; owned && rc == BASE_OK && !*found && i <= owned->count; i++) {
-        int64_t upto = i < owned->count ? owned->tokens[i].after : INT64_MAX;
-        if (after < upto)
-            rc = probe_token_range(table, after, upto, found, err);
-        after = i < owned->count ? owned->tokens[i].upto : after;
+        const struct lsm_token_range gap = get_gap(owned->tokens, owned->count, i);
+        if (gap.after < gap.upto)
+            rc = probe_token_range(table, gap.after, gap.upto, found, err);
     }
     lsmi_owned_release(owned);
     return rc;
 }
 
-/* Schedules a major compaction if the table has unowned rows. If the memtables hold rows, they are
- * flushed first, and flush_commit requests the compaction. */
+/* Schedules a cleanup if the table has unowned rows. If the memtables hold rows, they are
+ * flushed first, and flush_commit requests it. */
 static int schedule_cleanup(struct lsm_table *table, struct base_err *err)
 {
     bool found;
@@ -156,9 +185,8 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 
 /* Discarding ranges. */
 
-/* The number of major compactions that lsm_table_discard tries. One may not suffice: it handles the
- * unrepaired, pending and repaired SSTables in turn, and misses a file that a concurrent repair
- * moves into a group that is already done. It also skips corrupt files. */
+/* The number of cleanups that lsm_table_discard tries. One may not suffice, because it skips corrupt
+ * files. */
 #define DISCARD_ATTEMPTS_MAX 4
 
 /* Sets *found to whether the table has data in any of these token ranges. */
@@ -177,8 +205,7 @@ static struct lsmi_owned *new_complement(const struct lsm_token_range *tokens, s
     struct lsm_token_range *others = malloc((count + 1) * sizeof *others);
     size_t n = 0;
     for (size_t i = 0; others && i <= count; i++) {
-        others[n] = (struct lsm_token_range){i > 0 ? tokens[i - 1].upto : INT64_MIN,
-                                             i < count ? tokens[i].after : INT64_MAX};
+        others[n] = get_gap(tokens, count, i);
         n += others[n].after < others[n].upto;
     }
     struct lsmi_owned *owned = others ? lsmi_owned_new(others, n) : NULL;
@@ -186,7 +213,7 @@ static struct lsmi_owned *new_complement(const struct lsm_token_range *tokens, s
     return owned;
 }
 
-/* Temporarily declares everything outside `tokens` as the owned ranges, so that a major compaction
+/* Temporarily declares everything outside `tokens` as the owned ranges, so that a cleanup
  * drops the rows inside them. */
 int lsm_table_discard(struct lsm_table *table, const struct lsm_token_range *tokens, size_t count,
                       struct base_err *err)

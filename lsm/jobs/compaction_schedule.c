@@ -1,22 +1,18 @@
-/* Compaction scheduling: decides when to compact, throttles the work and commits the result. The
- * planner of the table's strategy chooses the inputs, lsm/compaction/compaction.c merges them in
- * steps, and lsm/output/ writes the result. Only SSTables of the same group (unrepaired, pending or
- * repaired) are merged.
+/* Compaction jobs: starts them, throttles their work and commits the results. compaction_choice.c
+ * chooses the inputs, lsm/compaction/compaction.c merges them in steps, and lsm/output/ writes the
+ * result.
  *
- * A table runs one compaction at a time. For each partition, overlap_ts() checks the rest of the
- * table's current data, so that a tombstone is purged only if no older data can exist elsewhere.
- *
- * The work is chosen in this order: a salvage; expired SSTables, which are dropped without a merge;
- * a major compaction; a requested rewrite of single SSTables; the strategy's plan; and a tombstone
- * compaction. expiry.c and maintenance.c decide on those that are not the planner's.
+ * A table runs several compactions at once, on different SSTables. For each partition, overlap_ts()
+ * checks the rest of the table's current data, so that a tombstone is purged only if no older data
+ * can exist elsewhere. That includes the inputs of the other jobs, and the shards that a larger
+ * merge has yet to reach. Each compaction is thus correct by itself, whatever happens to others.
  *
  * A corrupt SSTable is never merged with others. It is salvaged: a compaction of its own, which
  * takes precedence, copies its readable blocks. The edit of that compaction also records the key
  * ranges that were lost, which are called fences (lsm/fence.h).
  *
- * The inputs stay on disk until the output is complete, so a compaction is planned to fit into the
- * free space. If none fits, the smallest is tried anyway, because its output may be much smaller
- * than its inputs. A compaction that runs out of space is followed by a smaller one.
+ * The inputs stay on disk until the output is complete, so the running compactions together are
+ * limited to the free space and to about a fifth of the store.
  *
  * Crash safety: one manifest edit adds the outputs and removes the inputs. A crash before it leaves
  * the outputs unreferenced, and a crash after it leaves the inputs unreferenced. A failed commit
@@ -33,8 +29,8 @@
 
 /* memtable_ts_min gives up on a partition after this many rows. */
 enum { OVERLAP_ROWS_MAX = 10000 };
-/* A compaction leaves this fraction of the free space to the commit log and to flushes. */
-enum { SPACE_RESERVE_DIVISOR = 8 };
+/* A merge is small if its inputs are at most this many times the limit of the memtables. */
+enum { SMALL_MERGE_FACTOR = 4 };
 /* A compaction that has run out of space is repeated after this time even if none was freed,
  * because more of its data may have expired. */
 #define SPACE_RETRY_NS UINT64_C(600000000000)
@@ -89,9 +85,9 @@ static bool is_input(const struct lsmi_compact *c, const struct lsm_sstable *sst
 }
 
 /* Makes c->version and c->neighbours current. Returns false if memory runs out. */
-static bool update_neighbours(struct lsm_table *table)
+static bool update_neighbours(struct lsmi_compact *c)
 {
-    struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     struct lsmi_version *version = lsmi_version_acquire(table);
     const bool is_current = version == c->version;
     lsmi_version_release(c->version);
@@ -127,19 +123,20 @@ static bool update_neighbours(struct lsm_table *table)
  * prevents all purging. */
 static int64_t overlap_ts(void *ctx, struct base_slice pkey)
 {
-    struct lsm_table *table = ctx;
+    struct lsmi_compact *c = ctx;
+    struct lsm_table *table = c->job.table;
     int64_t token = model_token_get(pkey.data);
 
     /* A tombstone may be purged only if all older data that it shadows is known, and in two cases
      * it is not. During a salvage, the extent of the loss is still being determined. In a fenced
      * range, the lost data will be fetched from other replicas, and may include rows that the
      * tombstone must delete. */
-    if (table->compact.salvage || lsm_is_fenced(table->store, table->id, token, token))
+    if (c->salvage || lsm_is_fenced(table->store, table->id, token, token))
         return INT64_MIN;
-    if (!update_neighbours(table))
+    if (!update_neighbours(c))
         return INT64_MIN;
 
-    const struct lsmi_version *version = table->compact.version;
+    const struct lsmi_version *version = c->version;
     int64_t ts_min = INT64_MAX;
     for (size_t i = 0; i < version->memtable_count && ts_min > INT64_MIN; i++) {
         if (lsmi_memtable_size(version->memtables[i]) == 0)
@@ -150,27 +147,16 @@ static int64_t overlap_ts(void *ctx, struct base_slice pkey)
         ts_min = ts < ts_min ? ts : ts_min;
     }
 
-    for (size_t i = 0; i < table->compact.neighbour_count; i++) {
-        struct lsm_sstable *sst = table->compact.neighbours[i];
-        if (lsmi_sst_info(sst)->ts_min < ts_min &&
-            !lsmi_is_expired(sst, table->compact.gc_before_s) && lsmi_sst_may_contain(sst, pkey))
+    for (size_t i = 0; i < c->neighbour_count; i++) {
+        struct lsm_sstable *sst = c->neighbours[i];
+        if (lsmi_sst_info(sst)->ts_min < ts_min && !lsmi_is_expired(sst, c->gc_before_s) &&
+            lsmi_sst_may_contain(sst, pkey))
             ts_min = lsmi_sst_info(sst)->ts_min;
     }
     return ts_min;
 }
 
 /* Salvage. */
-
-/* Returns an SSTable whose rewrite is due, or NULL. */
-static struct lsm_sstable *find_sstable_to_salvage(const struct lsmi_version *version)
-{
-    for (size_t i = 0; i < version->sstable_count; i++) {
-        enum lsmi_health health = lsmi_sstable_health(version->sstables[i]);
-        if (health == LSMI_SUSPECT || health == LSMI_SALVAGE_PERMITTED)
-            return version->sstables[i];
-    }
-    return NULL;
-}
 
 /* Handles an unreadable block during a salvage: fences its keys and adds them to c->lost. The first
  * rewrite of a suspect file must lose nothing, because this may be the only copy of the data.
@@ -179,8 +165,8 @@ static struct lsm_sstable *find_sstable_to_salvage(const struct lsmi_version *ve
 static int record_loss(void *ctx, const struct model_key_range *keys, const struct base_err *cause,
                        struct base_err *err)
 {
-    struct lsm_table *table = ctx;
-    struct lsmi_compact *c = &table->compact;
+    struct lsmi_compact *c = ctx;
+    struct lsm_table *table = c->job.table;
     struct lsm_fence fence = lsmi_fence_make(table->id, *keys, 0);
     int suspect = LSMI_SUSPECT;
     if (lsmi_fence_sstable(table, c->inputs[0], fence.first, fence.last, cause) != BASE_OK ||
@@ -191,55 +177,83 @@ static int record_loss(void *ctx, const struct model_key_range *keys, const stru
     return BASE_OK;
 }
 
-/* Makes the corrupt `sst` the only input, to be read by a walk that skips unreadable blocks. */
-static int open_salvage(struct lsm_table *table, struct lsm_sstable *sst, struct base_err *err)
+/* Starting and ending. */
+
+static struct lsmi_compact *get_compaction(struct lsmi_table_job *job)
 {
-    struct lsmi_compact *c = &table->compact;
-    c->inputs = malloc(sizeof *c->inputs);
-    c->salvage = calloc(1, sizeof *c->salvage);
-    if (!c->inputs || !c->salvage)
-        return base_err_no_memory(err, "salvage");
-    c->inputs[c->input_count++] = lsmi_sst_acquire(sst);
-    c->input_bytes = lsmi_sst_info(sst)->file_size;
-    c->layout.level = lsmi_sst_info(sst)->level;
-    c->kind = LSM_TASK_REQUIRED_COMPACTION;
-    return lsmi_walk_init(c->salvage, sst, (struct lsmi_loss_sink){record_loss, table}, err);
+    return BASE_CONTAINER(job, struct lsmi_compact, job);
 }
 
-/* Tests whether an ordinary compaction must be abandoned because of a corrupt SSTable. */
-static bool must_yield_to_salvage(struct lsm_table *table)
+static bool serves_requests(const struct lsmi_compact *c)
+{
+    return c == &c->job.table->compactions[LSMI_FOR_REQUESTS];
+}
+
+static bool is_small(struct lsm_store *store, uint64_t input_bytes)
+{
+    return input_bytes / SMALL_MERGE_FACTOR <= store->options.memtable_size_max;
+}
+
+static bool is_salvage_due(struct lsm_table *table)
 {
     struct lsmi_version *version = lsmi_version_acquire(table);
-    bool yields = !table->compact.salvage && find_sstable_to_salvage(version);
+    const bool is_due = lsmi_find_sstable_to_salvage(version);
     lsmi_version_release(version);
-    return yields;
+    return is_due;
 }
 
-/* Like lsmi_get_repair_groups, but a corrupt SSTable is in no group. */
-static void get_groups(struct lsm_table *table, const struct lsmi_version *version, uint8_t *groups)
+/* Returns whether a salvage needs this job or one of its inputs. */
+static bool must_yield_to_salvage(struct lsmi_table_job *job)
 {
-    lsmi_get_repair_groups(table, version, groups);
-    for (size_t i = 0; i < version->sstable_count; i++)
-        if (lsmi_sstable_health(version->sstables[i]) != LSMI_INTACT)
-            groups[i] = UINT8_MAX;
+    const struct lsmi_compact *c = get_compaction(job);
+    bool yields = serves_requests(c) && is_salvage_due(job->table);
+    for (size_t i = 0; i < c->input_count; i++)
+        yields |= lsmi_sstable_health(c->inputs[i]) != LSMI_INTACT;
+    return yields && !c->is_salvage;
 }
 
-/* Choosing the inputs. */
-
-/* Publishes the size of the running compaction for progress reports. */
-static void publish_task_size(struct lsm_table *table, uint64_t size, uint64_t inputs)
+/* Returns whether all inputs are still part of the table. */
+static bool has_live_inputs(const struct lsmi_compact *c)
 {
+    struct lsm_table *table = c->job.table;
     pthread_mutex_lock(&table->lock);
-    table->maintenance.running = table->compact.kind;
-    table->compact_size = size;
-    table->compact_inputs = inputs;
-    table->compact.job.fraction = 0;
+    size_t found = 0;
+    for (size_t i = 0; i < table->version->sstable_count && !table->dropped; i++)
+        found += is_input(c, table->version->sstables[i]);
     pthread_mutex_unlock(&table->lock);
+    return found == c->input_count;
 }
 
-static void compact_reset(struct lsm_table *table)
+/* Publishes the progress of the running merge, from 0 to 1. That of a request covers all of its
+ * SSTables. */
+static void publish_progress(struct lsmi_compact *c, double fraction)
 {
-    struct lsmi_compact *c = &table->compact;
+    const uint64_t left = c->mark ? c->remaining_bytes : c->input_bytes,
+                   total = c->mark && c->request_bytes > left ? c->request_bytes : left;
+    const double share = c->mark && c->extent != LSMI_EXTENT_WHOLE ? 0 : fraction;
+    const uint64_t completed = total - left + (uint64_t)(share * (double)c->input_bytes);
+
+    pthread_mutex_lock(&c->job.table->lock);
+    c->task = (struct lsm_task){c->kind, completed, total, c->input_count};
+    c->job.fraction = total ? (double)completed / (double)total : 0;
+    pthread_mutex_unlock(&c->job.table->lock);
+}
+
+/* Ends the effect of reserve_space() or wait_for_space(). */
+static void release_space(struct lsmi_compact *c)
+{
+    struct lsm_store *store = c->job.table->store;
+    pthread_mutex_lock(&store->queue_lock);
+    store->compacting_bytes -= c->reserved_bytes;
+    store->next_compaction = store->next_compaction == c ? NULL : store->next_compaction;
+    pthread_mutex_unlock(&store->queue_lock);
+    c->reserved_bytes = 0;
+}
+
+/* Closes the merge and its output, and gives up their disk space. Keeps the inputs. */
+static void close_merge(struct lsmi_compact *c)
+{
+    struct lsm_table *table = c->job.table;
     lsmi_compaction_close(c->compaction);
     c->compaction = NULL;
 
@@ -252,112 +266,95 @@ static void compact_reset(struct lsm_table *table)
     lsmi_output_close(c->output);
     c->output = NULL;
 
+    free(c->neighbours);
+    c->neighbours = NULL;
+    c->neighbour_cap = c->neighbour_count = 0;
+
+    release_space(c);
+    pthread_mutex_lock(&table->lock);
+    c->task = (struct lsm_task){0};
+    pthread_mutex_unlock(&table->lock);
+    c->job.phase = LSMI_PICK;
+}
+
+/* Takes these lsmi_claim bits from the inputs. A removed SSTable keeps them, so that a job with an
+ * older version cannot choose it. */
+static void unclaim_inputs(struct lsmi_compact *c, unsigned claims)
+{
+    pthread_mutex_lock(&c->job.table->lock);
+    for (size_t i = 0; i < c->input_count; i++)
+        if (!c->inputs[i]->removed)
+            c->inputs[i]->claims &= ~claims;
+    pthread_mutex_unlock(&c->job.table->lock);
+}
+
+static void compact_reset(struct lsmi_table_job *job)
+{
+    struct lsmi_compact *c = get_compaction(job);
+    unclaim_inputs(c, LSMI_CLAIM_INPUT);
     while (c->input_count > 0)
         lsmi_sst_release(c->inputs[--c->input_count]);
     free(c->inputs);
     c->inputs = NULL;
+    close_merge(c);
 
-    c->input_bytes = 0;
-    c->drops_unread = false;
+    c->input_bytes = c->mark = 0;
+    c->is_salvage = c->drops_unread = c->merges_shards = c->only_outdated = false;
     c->shadowed = MODEL_OVERLAPPING_NONE;
     c->layout = (struct lsmi_layout){0};
-
-    free(c->neighbours);
-    c->neighbours = NULL;
-    c->neighbour_cap = 0;
+    c->extent = LSMI_EXTENT_WHOLE;
 
     lsmi_desc_release(c->desc);
     c->desc = NULL;
     lsmi_owned_release(c->owned);
     c->owned = NULL;
-    c->job.phase = LSMI_PICK;
-    publish_task_size(table, 0, 0);
 }
 
-/* The planner's view of one version of a table. */
-struct planning {
-    struct lsm_table *table;
-    const struct lsmi_version *version;
-    const struct model_compaction *options;
-    uint8_t *groups; /* of each SSTable of the version */
-    struct lsmi_candidate *files;
-    int64_t *scratch;
-    struct lsmi_plan plan;
-};
-
-/* Returns false if memory runs out. The caller calls end_planning() in either case. */
-static bool begin_planning(struct planning *p, struct lsm_table *table,
-                           const struct lsmi_version *version, const struct lsmi_desc *desc)
+/* A failed compaction keeps its inputs until its retry, so that the other jobs do other work
+ * instead of failing too. It gives them up if they were removed, or if a request or a salvage
+ * needs them. */
+static void compact_back_off(struct lsmi_table_job *job)
 {
-    const size_t n = version->sstable_count + 1;
-    *p = (struct planning){.table = table,
-                           .version = version,
-                           .options = &desc->desc.compaction,
-                           .groups = malloc(n),
-                           .files = malloc(n * sizeof *p->files),
-                           .scratch = malloc(n * sizeof *p->scratch)};
-    if (!p->groups || !p->files || !p->scratch)
-        return false;
-    get_groups(table, version, p->groups);
-    return true;
+    struct lsmi_compact *c = get_compaction(job);
+    bool is_wanted = serves_requests(c) || must_yield_to_salvage(job);
+    for (size_t i = 0; i < c->input_count; i++)
+        is_wanted |= c->inputs[i]->claims != LSMI_CLAIM_INPUT;
+
+    if (is_wanted || (c->input_count && !has_live_inputs(c)))
+        compact_reset(job);
+    else
+        close_merge(c);
 }
 
-static void end_planning(struct planning *p)
+/* Reserves disk space for the output, and returns whether the compaction may start. It always may
+ * if no other is running. Only small merges overtake the job that has waited longest. */
+static bool reserve_space(struct lsmi_compact *c)
 {
-    free(p->groups);
-    free(p->files);
-    free(p->scratch);
+    struct lsm_store *store = c->job.table->store;
+    const uint64_t one = lsmi_get_compaction_size_limit(store), all = one + 2 * one / 5;
+
+    pthread_mutex_lock(&store->queue_lock);
+    const uint64_t used = store->compacting_bytes;
+    const bool fits = used == 0 || (used + c->input_bytes <= lsmi_get_usable_space(c) &&
+                                    (used < one ? used : one) + c->input_bytes <= all);
+    const bool may_start =
+        c->is_salvage || (fits && (!store->next_compaction || c->job.has_short_items));
+    c->reserved_bytes = may_start ? c->input_bytes : 0;
+    store->compacting_bytes += c->reserved_bytes;
+    pthread_mutex_unlock(&store->queue_lock);
+    return may_start;
 }
 
-/* Returns a plan without inputs for the SSTables of one group. It uses p->files from `first` on. */
-static struct lsmi_plan new_plan(const struct planning *p, unsigned group, size_t first,
-                                 uint64_t space)
+/* Gives up the inputs, and makes the job choose again soon. */
+static void wait_for_space(struct lsmi_compact *c)
 {
-    const struct lsm_options *options = &p->table->store->options;
-    struct lsmi_plan plan = {
-        .options = p->options,
-        .files = p->files + first,
-        .scratch = p->scratch,
-        .now_s = base_clock_wall_s(options->clock),
-        /* A memtable is flushed at half of the limit, and shrinks to about a quarter on disk. */
-        .flush_size = options->memtable_size_max / 8,
-        .space = space,
-        .row_bytes_max = options->memtable_size_max,
-    };
+    struct lsm_store *store = c->job.table->store;
+    compact_reset(&c->job);
+    c->job.is_blocked = true;
 
-    for (size_t i = 0; i < p->version->sstable_count; i++) {
-        struct lsm_sstable *sst = p->version->sstables[i];
-        if (p->groups[i] == group)
-            plan.files[plan.count++] = (struct lsmi_candidate){lsmi_sst_info(sst), sst, 0, false};
-    }
-    return plan;
-}
-
-/* Sets p->plan to the compaction of the first group that has one within `space` bytes. Plans a
- * major compaction if `major_id_limit` is not 0. Returns the number of compactions that are due. */
-static uint64_t plan_groups(struct planning *p, uint64_t major_id_limit, uint64_t space)
-{
-    uint64_t pending = 0;
-    size_t used = 0;
-    const bool is_enabled = lsmi_may_compact_automatically(p->table);
-    p->plan = (struct lsmi_plan){0};
-
-    for (unsigned group = 0; group < LSMI_GROUP_COUNT; group++) {
-        struct lsmi_plan plan = new_plan(p, group, used, space);
-        if (major_id_limit)
-            lsmi_plan_major(&plan, major_id_limit);
-        else if (is_enabled)
-            lsmi_plan_next(&plan);
-        if (p->plan.input_count == 0)
-            p->plan = plan;
-        used += plan.count;
-        pending += plan.pending;
-    }
-
-    pthread_mutex_lock(&p->table->lock);
-    p->table->compact.pending = pending;
-    pthread_mutex_unlock(&p->table->lock);
-    return pending;
+    pthread_mutex_lock(&store->queue_lock);
+    store->next_compaction = store->next_compaction ? store->next_compaction : c;
+    pthread_mutex_unlock(&store->queue_lock);
 }
 
 static uint64_t get_free_space(struct lsm_store *store)
@@ -365,164 +362,13 @@ static uint64_t get_free_space(struct lsm_store *store)
     return store->options.fs->ops->get_free_space(store->options.fs, store->dir);
 }
 
-/* Returns the part of the free space that the compaction may use. */
-static uint64_t get_usable_space(const struct lsmi_compact *c)
-{
-    return c->free_bytes - c->free_bytes / SPACE_RESERVE_DIVISOR;
-}
-
-/* Plans the next compaction that fits on the disk or, if none does, about the smallest one. A major
- * compaction purges most if it merges everything at once, so it tries that first. */
-static void plan_within_space(struct planning *p)
-{
-    const struct lsmi_compact *c = &p->table->compact;
-    const uint64_t limit = c->space.input_bytes_max;
-    uint64_t space = c->major && !limit ? UINT64_MAX : get_usable_space(c);
-    if (limit && limit < space)
-        space = limit;
-    while (plan_groups(p, c->major_id_limit, space) > 0 && p->plan.input_count == 0 &&
-           space < UINT64_MAX)
-        space = space < UINT64_MAX / 4 ? 2 * space + 4096 : UINT64_MAX;
-}
-
-/* Sets p->plan to the rewrite of one SSTable. Leaves it without inputs if the SSTable is NULL or
- * has just been found corrupt. */
-static void plan_single(struct planning *p, const struct lsm_sstable *sst)
-{
-    p->plan = (struct lsmi_plan){0};
-    for (unsigned group = 0; sst && group < LSMI_GROUP_COUNT; group++) {
-        struct lsmi_plan plan = new_plan(p, group, 0, UINT64_MAX);
-        for (size_t i = 0; i < plan.count; i++) {
-            if (plan.files[i].sstable != sst)
-                continue;
-            lsmi_plan_add(&plan, &plan.files[i]);
-            lsmi_plan_rewrite(&plan);
-            p->plan = plan;
-            return;
-        }
-    }
-}
-
-/* Makes the plan's inputs and layout those of the compaction. */
-static void adopt_plan(struct lsmi_compact *c, const struct lsmi_plan *plan)
-{
-    for (size_t i = 0; i < plan->count; i++)
-        if (plan->files[i].is_input)
-            c->inputs[c->input_count++] = lsmi_sst_acquire(plan->files[i].sstable);
-    qsort(c->inputs, c->input_count, sizeof *c->inputs, lsmi_compare_sstable_ids);
-    c->input_bytes = plan->input_bytes;
-    c->layout = plan->layout;
-}
-
-/* Starts a major compaction of the current SSTables if one was requested and none is running. A
- * new request also replaces one that has run out of space, because it may have more to delete. */
-static void start_major_compaction(struct lsm_table *table, uint64_t requested)
-{
-    struct lsmi_compact *c = &table->compact;
-    if (requested <= c->major || (c->major && !c->space.failed_bytes))
-        return;
-    c->major = requested;
-    c->major_id_limit = c->id_limit;
-    c->space = (struct lsmi_space_limit){0};
-}
-
-/* Reports the major compaction as complete to those that wait for it. */
-static void finish_major_compaction(struct lsm_table *table)
-{
-    struct lsmi_compact *c = &table->compact;
-    if (c->space.input_bytes_max)
-        atomic_fetch_add(&table->batched_major_compactions, 1);
-    pthread_mutex_lock(&table->lock);
-    if (c->major > c->job.done)
-        c->job.done = c->major;
-    pthread_mutex_unlock(&table->lock);
-    c->major = c->major_id_limit = 0;
-}
-
-/* Sets p->plan, c->kind and c->shadowed to the most urgent compaction. `tombstones` is the SSTable
- * that is due for a tombstone compaction, or NULL. */
-static void plan_compaction(struct planning *p, struct lsm_sstable *tombstones)
-{
-    struct lsmi_compact *c = &p->table->compact;
-    struct lsmi_request rewrite;
-    c->shadowed = (enum model_overlapping)p->options->provide_overlapping_tombstones;
-
-    if (c->major) {
-        c->kind = lsmi_get_major_kind(p->table);
-        plan_within_space(p);
-        if (p->plan.input_count > 0 && atomic_load(&p->table->maintenance.split_calls))
-            lsmi_plan_halves(&p->plan);
-        if (p->plan.input_count > 0)
-            return;
-        finish_major_compaction(p->table);
-    }
-
-    plan_single(p, lsmi_pick_rewrite(p->table, p->version, &c->desc->desc, &rewrite));
-    if (p->plan.input_count > 0) {
-        c->kind = rewrite.kind;
-        c->shadowed = rewrite.shadowed > c->shadowed ? rewrite.shadowed : c->shadowed;
-        return;
-    }
-
-    c->kind = LSM_TASK_COMPACTION;
-    plan_within_space(p);
-    if (p->plan.input_count > 0)
-        return;
-
-    c->kind = LSM_TASK_TOMBSTONE_COMPACTION;
-    plan_single(p, tombstones);
-
-    /* With these options, the table wants the space of deleted data back at any cost. That data is
-     * in other SSTables, which no strategy would choose for the sake of some small tombstones. */
-    if (p->plan.input_count && c->shadowed != MODEL_OVERLAPPING_NONE &&
-        p->options->unchecked_tombstone_compaction &&
-        lsmi_sum_sizes(p->plan.files, p->plan.count) <= get_usable_space(c)) {
-        size_t at = 0;
-        while (p->version->sstables[at] != tombstones)
-            at++;
-        p->plan = new_plan(p, p->groups[at], 0, UINT64_MAX);
-        lsmi_plan_major(&p->plan, UINT64_MAX);
-    }
-}
-
-/* Takes the `count` expired SSTables in c->inputs as the inputs of a compaction without a merge. */
-static void adopt_expired(struct lsmi_compact *c, size_t count)
-{
-    for (; c->input_count < count; c->input_count++)
-        c->input_bytes += lsmi_sst_info(lsmi_sst_acquire(c->inputs[c->input_count]))->file_size;
-    qsort(c->inputs, count, sizeof *c->inputs, lsmi_compare_sstable_ids);
-    c->drops_unread = true;
-}
-
-/* Fills c->inputs, leaving it empty if there is nothing to compact. */
-static int pick_inputs(struct lsm_table *table, const struct lsmi_version *version,
-                       struct base_err *err)
-{
-    struct lsmi_compact *c = &table->compact;
-    struct planning p;
-    const bool ok = begin_planning(&p, table, version, c->desc) &&
-                    (c->inputs = malloc((version->sstable_count + 1) * sizeof *c->inputs));
-    if (ok) {
-        const struct lsmi_expiry_work work =
-            lsmi_expiry_find_work(table, version, &c->desc->desc, c->inputs);
-        if (work.expired_count > 0) {
-            adopt_expired(c, work.expired_count);
-        } else {
-            plan_compaction(&p, work.rewrite);
-            adopt_plan(c, &p.plan);
-        }
-    }
-    end_planning(&p);
-    return ok ? BASE_OK : base_err_no_memory(err, "compaction");
-}
-
 /* Returns NOSPACE if this very compaction has run out of space and would do so again. */
-static int check_space(struct lsm_table *table, struct base_err *err)
+static int check_space(const struct lsmi_compact *c, struct base_err *err)
 {
-    const struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     const struct lsmi_space_limit *space = &c->space;
-    if (c->input_bytes != space->failed_bytes || c->input_bytes <= get_usable_space(c) ||
-        get_usable_space(c) > space->failed_free_bytes ||
+    if (c->input_bytes != space->failed_bytes || c->input_bytes <= lsmi_get_usable_space(c) ||
+        lsmi_get_usable_space(c) > space->failed_free_bytes ||
         lsmi_now_ns(table->store) - space->failed_ns > SPACE_RETRY_NS)
         return BASE_OK;
     return base_err_set(err, BASE_E_NOSPACE,
@@ -535,27 +381,20 @@ static int check_space(struct lsm_table *table, struct base_err *err)
 /* Returns an upper estimate of the number of partitions in one output SSTable. */
 static uint64_t estimate_partitions(const struct lsmi_compact *c)
 {
-    double total = 0, per_shard = 0;
+    double total = 0;
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
         /* An SSTable that could not be opened has no partition count. */
-        double count =
-            (double)(info->partition_count ? info->partition_count : info->file_size / 32);
-        total += count;
-        if (c->layout.shard_count > 1)
-            per_shard += count * lsmi_get_density(info) / (double)info->file_size /
-                         (double)c->layout.shard_count;
+        total += (double)(info->partition_count ? info->partition_count : info->file_size / 32);
     }
-    if (c->layout.size_max)
-        return (uint64_t)fmin(total, total * (double)c->layout.size_max / (double)c->input_bytes);
-    return (uint64_t)(c->layout.shard_count > 1 ? fmin(total, per_shard) : total);
+    return (uint64_t)(total * fmin(1, 2 * (double)c->layout.size_max / (double)c->input_bytes));
 }
 
 /* Opens the output and the merge of the chosen inputs. */
-static int compaction_open(struct lsm_table *table, struct base_err *err)
+static int compaction_open(struct lsmi_compact *c, struct base_err *err)
 {
+    struct lsm_table *table = c->job.table;
     struct lsm_store *store = table->store;
-    struct lsmi_compact *c = &table->compact;
     const struct lsm_table_desc *desc = &c->desc->desc;
     const int64_t now_s = base_clock_wall_s(store->options.clock);
 
@@ -564,6 +403,8 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     output.layout = c->layout;
     output.partition_count = estimate_partitions(c);
     output.commitlog_from = UINT64_MAX;
+    if (c->mark && c->merges_shards && c->extent == LSMI_EXTENT_WHOLE)
+        output.major_id = table->maintenance.major_id;
 
     for (size_t i = 0; i < c->input_count; i++) {
         const struct lsm_sstable_info *info = lsmi_sst_info(c->inputs[i]);
@@ -574,7 +415,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
     }
 
     BASE_TRY(lsmi_output_open(&output, &c->output, err));
-    if (c->shadowed != MODEL_OVERLAPPING_NONE && !update_neighbours(table))
+    if (c->shadowed != MODEL_OVERLAPPING_NONE && !update_neighbours(c))
         return base_err_no_memory(err, "compaction");
 
     struct lsmi_compaction_config config = {
@@ -585,7 +426,7 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
         .now_s = desc->keep_expired_cells ? now_s - desc->gc_grace_s : now_s,
         .gc_before_s = c->gc_before_s,
         .overlap_ts = overlap_ts,
-        .ctx = table,
+        .ctx = c,
         .drop_filters = desc->drop_filters,
         .drop_filter_count = desc->drop_filter_count,
         .tokens = c->owned ? c->owned->tokens : NULL,
@@ -603,9 +444,9 @@ static int compaction_open(struct lsm_table *table, struct base_err *err)
 }
 
 /* Proceeds to the commit of an empty output in place of the expired inputs. */
-static int begin_drop(struct lsm_table *table, struct base_err *err)
+static int begin_drop(struct lsmi_compact *c, struct base_err *err)
 {
-    struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     const struct lsmi_output_config output = lsmi_output_config_init(table, &c->desc->desc);
     BASE_TRY(lsmi_output_open(&output, &c->output, err));
     c->job.phase = LSMI_COMMIT;
@@ -617,23 +458,79 @@ static enum base_log_level get_log_level(const struct lsmi_compact *c)
     return c->desc->desc.compaction.log_all ? BASE_LOG_INFO : BASE_LOG_TRACE;
 }
 
-/* Runs the LSMI_PICK phase: saves changed fences, chooses the inputs and opens the compaction.
- * Leaves the phase unchanged if there is nothing to compact. */
-static int compact_pick(struct lsm_table *table, struct base_err *err)
+/* Updates the table's lag. Compaction has caught up if no merge is due and no small one is running.
+ * If it fails, neither priority nor slower writers would help. The caller holds table->lock. */
+static void update_lag(struct lsm_table *table, uint64_t merge_count)
 {
-    struct lsmi_compact *c = &table->compact;
-    BASE_ASSERT(!c->inputs && !c->output && !c->desc);
-    BASE_TRY(lsmi_fences_save(table, err));
+    struct lsmi_maintenance *m = &table->maintenance;
+    const size_t runs = table->version->run_count;
+    bool is_behind = merge_count > 0, is_failing = false;
+    for (size_t i = LSMI_FOR_REQUESTS + 1; i < LSMI_COMPACTION_JOBS; i++) {
+        const struct lsmi_compact *c = &table->compactions[i];
+        is_behind |= c->task.sstables && is_small(table->store, c->task.total);
+        is_failing |= c->job.failing || c->job.stopped;
+    }
 
-    /* This must be read before the version, which then has all data that precedes the request. */
+    if (!is_behind || is_failing || runs < m->runs_at_rest)
+        m->runs_at_rest = runs;
+    m->pending = merge_count;
+    lsmi_set_compaction_lag(table, (unsigned)(runs - m->runs_at_rest));
+}
+
+/* Starts the jobs from the index `first` on for which work is due. Of those for automatic
+ * compactions it starts the first idle one, which starts the next once it has its inputs. The work
+ * is found before a job is posted, so that opening a store with nothing to compact starts no
+ * thread. */
+static void schedule_jobs(struct lsm_table *table, size_t first)
+{
+    const struct lsmi_due_compactions due = lsmi_find_due_compactions(table);
+    struct lsmi_table_job *requests = &table->compactions[LSMI_FOR_REQUESTS].job, *idle = NULL;
+
     pthread_mutex_lock(&table->lock);
-    const uint64_t requested = c->job.requested > c->job.done ? c->job.requested : 0;
-    if (c->major <= c->job.done) /* it was stopped */
-        c->major = c->major_id_limit = 0;
+    update_lag(table, due.merge_count);
+    const bool is_requested =
+        due.has_salvage || requests->requested > requests->done || table->fences_unsaved;
+    for (size_t i = first > 0 ? first : 1; due.has_automatic && !idle && i < LSMI_COMPACTION_JOBS;
+         i++) {
+        struct lsmi_table_job *job = &table->compactions[i].job;
+        job->again |= job->posted;
+        if (!table->compactions[i].task.sstables && !job->failing && !job->stopped)
+            idle = job;
+    }
     pthread_mutex_unlock(&table->lock);
 
+    if (is_requested && first == LSMI_FOR_REQUESTS)
+        lsmi_table_job_schedule(requests);
+    if (idle)
+        lsmi_table_job_schedule(idle);
+}
+
+/* Returns the error of another job that cannot commit, and so keeps its inputs, or else OK. */
+static int check_other_jobs(struct lsm_table *table, struct base_err *err)
+{
+    int rc = BASE_OK;
+    pthread_mutex_lock(&table->lock);
+    for (size_t i = LSMI_FOR_REQUESTS + 1; i < LSMI_COMPACTION_JOBS; i++) {
+        const struct lsmi_table_job *job = &table->compactions[i].job;
+        if (job->failing && job->fails_to_commit)
+            rc = base_err_set(err, job->err.code, "%s", job->err.text);
+    }
+    pthread_mutex_unlock(&table->lock);
+    return rc;
+}
+
+/* Chooses and claims the job's next inputs, if there are any. */
+static int choose_inputs(struct lsmi_compact *c, struct base_err *err)
+{
+    struct lsm_table *table = c->job.table;
+    if (serves_requests(c)) {
+        BASE_TRY(lsmi_fences_save(table, err));
+        pthread_mutex_lock(&table->lock);
+        lsmi_update_requests(c);
+        pthread_mutex_unlock(&table->lock);
+    }
+
     struct lsmi_version *version = lsmi_version_acquire(table);
-    const size_t sstable_count = version->sstable_count;
     c->desc = lsmi_desc_acquire(table);
     /* This must be read after the version. A range is declared as owned before its rows are
      * written, so the set then covers every owned row of the inputs (cleanup.c). */
@@ -641,53 +538,72 @@ static int compact_pick(struct lsm_table *table, struct base_err *err)
     c->free_bytes = get_free_space(table->store);
     c->id_limit = lsmi_version_get_id_limit(version);
 
-    struct lsm_sstable *corrupt = find_sstable_to_salvage(version);
-    if (!corrupt)
-        start_major_compaction(table, requested);
-    int rc = corrupt ? open_salvage(table, corrupt, err) : pick_inputs(table, version, err);
+    const int rc = lsmi_choose_compaction(c, version, err);
     lsmi_version_release(version);
-    BASE_TRY(rc);
+    return rc == BASE_OK && serves_requests(c) && c->job.is_blocked ? check_other_jobs(table, err)
+                                                                    : rc;
+}
+
+/* Opens the chosen compaction, which has its disk space. */
+static int begin_merge(struct lsmi_compact *c, struct base_err *err)
+{
+    BASE_TRY(check_space(c, err));
+    if (c->is_salvage && !(c->salvage = calloc(1, sizeof *c->salvage)))
+        return base_err_no_memory(err, "salvage");
+    if (c->is_salvage)
+        BASE_TRY(
+            lsmi_walk_init(c->salvage, c->inputs[0], (struct lsmi_loss_sink){record_loss, c}, err));
+    BASE_TRY(compaction_open(c, err));
+
+    base_log_of(BASE_LOG_OF_lsm_compaction, c->job.table->store->options.log, get_log_level(c),
+                "%s: compacting %zu SSTables%s: %llu bytes", c->desc->desc.name, c->input_count,
+                c->mark ? ", as requested" : "", (unsigned long long)c->input_bytes);
+    c->job.phase = LSMI_COPY;
+    publish_progress(c, 0);
+    return BASE_OK;
+}
+
+/* Runs the LSMI_PICK phase. Leaves the phase unchanged if there is nothing to compact now. */
+static int compact_pick(struct lsmi_table_job *job, struct base_err *err)
+{
+    struct lsmi_compact *c = get_compaction(job);
+    struct lsm_table *table = job->table;
+    compact_reset(job);
+    BASE_TRY(choose_inputs(c, err));
 
     if (c->input_count == 0) {
+        if (job->is_blocked)
+            return BASE_OK;
         c->space = (struct lsmi_space_limit){0};
-        return BASE_OK;
+
+        /* The marks of a request may have held up other work. Otherwise only the lag changes. */
+        schedule_jobs(table, serves_requests(c) ? LSMI_FOR_SMALL_MERGES : LSMI_COMPACTION_JOBS);
+    } else if (c->drops_unread) {
+        return begin_drop(c, err);
+    } else if (job->has_short_items && !is_small(table->store, c->input_bytes)) {
+        compact_reset(job);
+        schedule_jobs(table, LSMI_FOR_SMALL_MERGES + 1);
+    } else if (!lsmi_is_compaction_needed(c)) {
+        unclaim_inputs(c, c->mark);
+        lsmi_table_job_schedule(job);
+    } else if (!reserve_space(c)) {
+        wait_for_space(c);
+    } else {
+        BASE_TRY(begin_merge(c, err));
+        schedule_jobs(table, LSMI_FOR_SMALL_MERGES);
     }
-    if (c->drops_unread)
-        return begin_drop(table, err);
-
-    BASE_TRY(check_space(table, err));
-    BASE_TRY(compaction_open(table, err));
-    base_log_of(BASE_LOG_OF_lsm_compaction, table->store->options.log, get_log_level(c),
-                "%s: compacting %zu of %zu SSTables%s: %llu bytes", c->desc->desc.name,
-                c->input_count, sstable_count, c->major ? ", as requested" : "",
-                (unsigned long long)c->input_bytes);
-
-    c->job.phase = LSMI_COPY;
-    publish_task_size(table, c->input_bytes, c->input_count);
     return BASE_OK;
 }
 
 /* Merging. */
 
-/* Returns whether all inputs are still part of the table. */
-static bool has_live_inputs(struct lsm_table *table)
-{
-    struct lsmi_compact *c = &table->compact;
-    pthread_mutex_lock(&table->lock);
-    size_t found = 0;
-    for (size_t i = 0; i < table->version->sstable_count && !table->dropped; i++)
-        found += is_input(c, table->version->sstables[i]);
-    pthread_mutex_unlock(&table->lock);
-    return found == c->input_count;
-}
-
 /* Runs one step of the merge or of finishing an output SSTable. */
-static int run_step(struct lsm_table *table, bool *done, struct base_err *err)
+static int run_step(struct lsmi_compact *c, bool *done, struct base_err *err)
 {
-    struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     struct lsm_sstable_info unused;
-    if (c->input_bytes > get_usable_space(c) &&
-        get_free_space(table->store) < c->free_bytes - get_usable_space(c))
+    if (c->input_bytes > lsmi_get_usable_space(c) &&
+        get_free_space(table->store) < c->free_bytes - lsmi_get_usable_space(c))
         return base_err_set(err, BASE_E_NOSPACE,
                             "compact %s: no space left for the output; free some disk space",
                             c->desc->desc.name);
@@ -699,42 +615,44 @@ static int run_step(struct lsm_table *table, bool *done, struct base_err *err)
 }
 
 /* Runs the LSMI_COPY phase. */
-static int compact_copy(struct lsm_table *table, struct base_err *err)
+static int compact_copy(struct lsmi_table_job *job, struct base_err *err)
 {
-    struct lsmi_compact *c = &table->compact;
+    struct lsmi_compact *c = get_compaction(job);
     bool done = false;
-    if (!has_live_inputs(table) /* truncated or dropped */ || must_yield_to_salvage(table)) {
-        compact_reset(table);
+    if (!has_live_inputs(c) /* truncated or dropped */ || must_yield_to_salvage(job)) {
+        compact_reset(job);
         return BASE_OK;
     }
 
-    int rc = run_step(table, &done, err);
+    int rc = run_step(c, &done, err);
     if (rc == BASE_E_NOSPACE)
         c->space = (struct lsmi_space_limit){c->input_bytes / 2 + 1, c->input_bytes, c->free_bytes,
                                              c->started_ns};
 
     /* A major compaction has not failed as long as it can continue with fewer inputs. */
-    if (rc == BASE_E_INTERRUPTED || (rc == BASE_E_CORRUPT && must_yield_to_salvage(table)) ||
-        (rc == BASE_E_NOSPACE && c->major && c->input_count > 1)) {
-        compact_reset(table);
+    if (rc == BASE_E_INTERRUPTED ||
+        (rc == BASE_E_CORRUPT && !c->is_salvage && is_salvage_due(job->table)) ||
+        (rc == BASE_E_NOSPACE && c->merges_shards && c->input_count > 1)) {
+        compact_reset(job);
         return BASE_OK;
     }
+    BASE_TRY(rc);
 
-    pthread_mutex_lock(&table->lock);
-    c->job.fraction = rc == BASE_OK ? lsmi_compaction_get_progress(c->compaction) : 0;
-    pthread_mutex_unlock(&table->lock);
-    if (rc == BASE_OK && done)
-        c->job.phase = LSMI_COMMIT;
-    return rc;
+    publish_progress(c, lsmi_compaction_get_progress(c->compaction));
+    if (done) {
+        release_space(c); /* a commit that fails must not hold up other compactions */
+        job->phase = LSMI_COMMIT;
+    }
+    return BASE_OK;
 }
 
 /* Committing. */
 
 /* Commits the manifest edit that replaces the inputs by the outputs. */
-static int commit_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
+static int commit_edit(const struct lsmi_compact *c, const struct lsmi_fences *salvaged,
                        struct base_err *err)
 {
-    const struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     struct base_buf edit = LSMI_EDIT_INIT;
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
@@ -753,9 +671,9 @@ static int commit_edit(struct lsm_table *table, const struct lsmi_fences *salvag
 
 /* Returns whether data has arrived since the inputs were chosen that a purged tombstone may have
  * shadowed. The caller holds table->lock. */
-static bool has_late_data(const struct lsm_table *table)
+static bool has_late_data(const struct lsmi_compact *c)
 {
-    const struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     const struct lsmi_version *version = table->version;
     int64_t input_ts_max = INT64_MIN;
     bool is_late = false;
@@ -770,20 +688,37 @@ static bool has_late_data(const struct lsm_table *table)
     return is_late;
 }
 
+/* Gives the outputs the marks of the requests that still have to handle the inputs' data. The merge
+ * of a part of a shard passes its own mark on only if it has reduced the number of files, so that
+ * its request ends. The caller holds table->lock. */
+static void pass_on_marks(const struct lsmi_compact *c, struct lsm_sstable *const *outputs,
+                          size_t count)
+{
+    unsigned marks = 0;
+    for (size_t i = 0; i < c->input_count; i++)
+        marks |= c->inputs[i]->claims & ~(unsigned)LSMI_CLAIM_INPUT;
+    if (c->extent == LSMI_EXTENT_WHOLE ||
+        (c->extent == LSMI_EXTENT_PART && count >= c->input_count))
+        marks &= ~c->mark;
+
+    for (size_t i = 0; i < count; i++)
+        outputs[i]->claims = marks;
+}
+
 /* Commits the compaction and installs the new version. `salvaged` holds the table's fences after a
  * salvage. Sets *out to the previous version, which the caller releases. The caller holds
  * manifest_lock. */
-static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
+static int commit_locked(struct lsmi_compact *c, struct lsmi_fences *salvaged,
                          struct lsmi_version **out, struct base_err *err)
 {
+    struct lsm_table *table = c->job.table;
     struct lsm_store *store = table->store;
-    struct lsmi_compact *c = &table->compact;
     struct lsmi_version_change change = {.removed = c->inputs, .removed_count = c->input_count};
     change.added = lsmi_output_get_sstables(c->output, &change.added_count);
 
     /* An input is absent if an earlier attempt committed the edit. */
     if (lsmi_manifest_find(&store->manifest, c->inputs[0]->info.id))
-        BASE_TRY(commit_edit(table, salvaged, err));
+        BASE_TRY(commit_edit(c, salvaged, err));
 
     lsmi_lock_exclusive(store);
     struct lsmi_version *next = lsmi_version_new(table->version, change);
@@ -795,8 +730,9 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
          * replacements first, so that the table never appears unfenced. */
         if (c->salvage)
             lsmi_fences_replace(table, salvaged);
-        if (has_late_data(table))
+        if (has_late_data(c))
             lsmi_table_forget_dead_ranges(table);
+        pass_on_marks(c, change.added, change.added_count);
         *out = lsmi_version_swap(table, next);
         pthread_mutex_unlock(&table->lock);
     }
@@ -807,9 +743,9 @@ static int commit_locked(struct lsm_table *table, struct lsmi_fences *salvaged,
 
 /* Returns whether data has arrived since the expired inputs were chosen that they must go on
  * shadowing. The caller holds manifest_lock. */
-static bool is_drop_overtaken(struct lsm_table *table)
+static bool is_drop_overtaken(const struct lsmi_compact *c)
 {
-    const struct lsmi_compact *c = &table->compact;
+    struct lsm_table *table = c->job.table;
     /* An input is absent if an earlier attempt committed the edit. */
     return c->drops_unread &&
            lsmi_manifest_find(&table->store->manifest, lsmi_sst_info(c->inputs[0])->id) &&
@@ -817,10 +753,10 @@ static bool is_drop_overtaken(struct lsm_table *table)
 }
 
 /* Logs and counts a committed compaction that has produced `count` SSTables. */
-static void report_compaction(struct lsm_table *table, size_t count)
+static void report_compaction(struct lsmi_compact *c, size_t count)
 {
+    struct lsm_table *table = c->job.table;
     struct lsm_store *store = table->store;
-    struct lsmi_compact *c = &table->compact;
     if (c->salvage)
         base_logf(
             store->options.log, BASE_LOG_WARN,
@@ -835,7 +771,7 @@ static void report_compaction(struct lsm_table *table, size_t count)
                     c->input_count, (unsigned long long)c->input_bytes);
     } else {
         uint64_t left = lsmi_output_get_size(c->output);
-        lsmi_record_compaction(table, left);
+        lsmi_record_compaction(c, left);
         base_log_of(BASE_LOG_OF_lsm_compaction, store->options.log, get_log_level(c),
                     "%s: compaction finished, %llu of %llu bytes remain in %zu SSTables",
                     c->desc->desc.name, (unsigned long long)left,
@@ -847,10 +783,11 @@ static void report_compaction(struct lsm_table *table, size_t count)
 
 /* Runs the LSMI_COMMIT phase. The output is discarded if the table was truncated or dropped
  * meanwhile. */
-static int compact_commit(struct lsm_table *table, struct base_err *err)
+static int compact_commit(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     struct lsm_store *store = table->store;
-    struct lsmi_compact *c = &table->compact;
+    struct lsmi_compact *c = get_compaction(job);
     struct lsmi_version *old = NULL;
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
@@ -860,14 +797,14 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
         BASE_TRY(lsmi_set_aside_corrupt(table, c->inputs[0], err));
 
     pthread_mutex_lock(&store->manifest_lock);
-    if (!has_live_inputs(table) || is_drop_overtaken(table)) {
+    if (!has_live_inputs(c) || is_drop_overtaken(c)) {
         lsmi_output_discard(c->output);
     } else {
         struct lsmi_fences salvaged = {0};
         if (c->salvage && lsmi_fences_union(table, &c->lost, &salvaged) != BASE_OK)
             rc = base_err_no_memory(err, "salvage");
         else
-            rc = commit_locked(table, &salvaged, &old, err);
+            rc = commit_locked(c, &salvaged, &old, err);
         lsmi_fences_fini(&salvaged);
         for (size_t i = 0; rc == BASE_OK && i < count; i++)
             lsmi_index_prune(table, outputs[i]);
@@ -877,17 +814,18 @@ static int compact_commit(struct lsm_table *table, struct base_err *err)
     BASE_TRY(rc);
 
     if (old)
-        report_compaction(table, count);
-    compact_reset(table);
+        report_compaction(c, count);
+    compact_reset(job);
+    schedule_jobs(table, LSMI_FOR_SMALL_MERGES);
     lsmi_index_schedule_build(table);
     return BASE_OK;
 }
 
-/* The job. */
+/* The jobs. */
 
-static uint64_t get_bytes_processed(struct lsm_table *table)
+static uint64_t get_bytes_processed(struct lsmi_table_job *job)
 {
-    return lsmi_compaction_get_bytes_read(table->compact.compaction);
+    return lsmi_compaction_get_bytes_read(get_compaction(job)->compaction);
 }
 
 void lsmi_compact_init(struct lsm_table *table)
@@ -900,49 +838,17 @@ void lsmi_compact_init(struct lsm_table *table)
                   [LSMI_COPY] = compact_copy,
                   [LSMI_COMMIT] = compact_commit},
         .reset = compact_reset,
+        .back_off = compact_back_off,
         .bytes_moved = get_bytes_processed,
         .is_urgent = must_yield_to_salvage, /* reads of the fenced range fail meanwhile */
     };
-    lsmi_table_job_init(&table->compact.job, table, &ops);
-}
 
-/* Returns whether a compaction is due. This is checked before the job is posted, so that opening a
- * store with nothing to compact starts no thread. */
-static bool is_compaction_due(struct lsm_table *table)
-{
-    struct lsmi_version *version = lsmi_version_acquire(table);
-    struct lsmi_desc *desc = lsmi_desc_acquire(table);
-    const struct lsmi_expiry_work work = lsmi_expiry_find_work(table, version, &desc->desc, NULL);
-    struct planning p;
-    bool due = !begin_planning(&p, table, version, desc) || find_sstable_to_salvage(version) ||
-               plan_groups(&p, 0, UINT64_MAX) > 0 || work.expired_count > 0 || work.rewrite;
-    end_planning(&p);
-    lsmi_desc_release(desc);
-    lsmi_version_release(version);
-    return due;
+    for (size_t i = 0; i < LSMI_COMPACTION_JOBS; i++)
+        lsmi_table_job_init(&table->compactions[i].job, table, &ops);
+    table->compactions[LSMI_FOR_SMALL_MERGES].job.has_short_items = true;
 }
 
 void lsmi_compact_schedule(struct lsm_table *table)
 {
-    struct lsmi_table_job *job = &table->compact.job;
-    pthread_mutex_lock(&table->lock);
-    bool requested = job->requested > job->done || table->fences_unsaved;
-    pthread_mutex_unlock(&table->lock);
-    if (is_compaction_due(table) /* also arms the timer */ || requested)
-        lsmi_table_job_schedule(job);
-}
-
-int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct lsm_wait *wait,
-                struct base_err *err)
-{
-    if (table)
-        return lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
-    const struct lsmi_tables tables = lsmi_tables_acquire(store);
-    if (!tables.items)
-        return base_err_no_memory(err, "compact");
-    int rc = BASE_OK;
-    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
-        rc = lsmi_run_major(tables.items[i], LSM_TASK_MAJOR_COMPACTION, wait, err);
-    lsmi_tables_release(tables);
-    return rc;
+    schedule_jobs(table, LSMI_FOR_REQUESTS);
 }

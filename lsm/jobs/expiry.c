@@ -148,7 +148,7 @@ bool lsmi_expiry_can_drop(struct lsm_table *table, const struct lsm_table_desc *
  * may be what keeps this one's tombstones from being purged. */
 static void propose_rewrite(struct survey *s, struct lsm_sstable *sst)
 {
-    if (!s->work.rewrite || sst->info.ts_min < s->work.rewrite->info.ts_min)
+    if (!sst->claims && (!s->work.rewrite || sst->info.ts_min < s->work.rewrite->info.ts_min))
         s->work.rewrite = sst;
 }
 
@@ -247,6 +247,9 @@ static void survey_sstables(struct survey *s, struct lsm_sstable **expired)
         return;
     for (size_t i = 0; i < s->version->sstable_count; i++) {
         struct lsm_sstable *sst = s->version->sstables[i];
+        if (sst->claims & LSMI_CLAIM_INPUT) /* another survey follows that compaction */
+            continue;
+
         if (!lsmi_is_expired(sst, s->gc_before_s)) {
             survey_live_sstable(s, sst);
         } else if (!can_drop(s, sst)) {

@@ -16,9 +16,9 @@
 #include "lsm/sstable/merge.h"
 #include "lsm/store_private.h"
 
-/* A flush separates time windows only while the table has fewer SSTables than this. Otherwise
+/* A flush separates time windows only while the table has fewer sorted runs than this. Otherwise
  * scattered timestamps would multiply the number of files when compaction falls behind. */
-enum { WINDOW_SPLIT_SSTABLES_MAX = 512 };
+enum { WINDOW_SPLIT_RUNS_MAX = 512 };
 
 /* Switching. */
 
@@ -211,8 +211,9 @@ void lsmi_flush_for_space(struct lsm_store *store)
 
 /* Writing. */
 
-static void flush_reset(struct lsm_table *table)
+static void flush_reset(struct lsmi_table_job *job)
 {
+    struct lsm_table *table = job->table;
     struct lsmi_flush *f = &table->flush;
     if (f->merge)
         f->merge->ops->close(f->merge);
@@ -242,8 +243,9 @@ static int open_output(struct lsm_table *table, uint64_t partitions, struct base
     const struct lsm_table_desc *desc = &f->desc->desc;
     const uint64_t from = atomic_load(&f->memtable->log_from);
     struct lsmi_output_config config = lsmi_output_config_init(table, desc);
-    config.layout = lsmi_plan_flush(&desc->compaction, lsmi_memtable_size(f->memtable));
-    if (f->version->sstable_count >= WINDOW_SPLIT_SSTABLES_MAX)
+    config.layout = lsmi_plan_flush(&desc->compaction, lsmi_memtable_size(f->memtable),
+                                    lsmi_get_file_size_limit(table->store, 0));
+    if (f->version->run_count >= WINDOW_SPLIT_RUNS_MAX)
         config.window_writers_max = 1;
     config.partition_count = partitions;
     config.commitlog_from = from == UINT64_MAX ? f->memtable->log_upto : from;
@@ -256,12 +258,13 @@ static int open_output(struct lsm_table *table, uint64_t partitions, struct base
 /* Pins the oldest memtable and opens the source and output for it. The active memtable is never
  * chosen, because it still receives writes. It may be the only one left if a truncation has removed
  * the others since the job was requested. */
-static int flush_pick(struct lsm_table *table, struct base_err *err)
+static int flush_pick(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     struct lsmi_flush *f = &table->flush;
     f->version = lsmi_version_acquire(table);
     if (f->version->memtable_count == 1) {
-        flush_reset(table);
+        flush_reset(job);
         return BASE_OK;
     }
 
@@ -393,13 +396,14 @@ static int commit_output(struct lsm_table *table, struct base_err *err)
 /* The job. */
 
 /* Runs the LSMI_COPY phase, which writes the rows and then completes the SSTables and indexes. */
-static int flush_copy(struct lsm_table *table, struct base_err *err)
+static int flush_copy(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     struct lsmi_flush *f = &table->flush;
     struct lsmi_sink *sink = lsmi_output_get_sink(f->output);
     bool done = false;
     if (!is_memtable_live(table, f->memtable)) {
-        flush_reset(table);
+        flush_reset(job);
         return BASE_OK;
     }
     if (!f->copy.is_done)
@@ -410,10 +414,11 @@ static int flush_copy(struct lsm_table *table, struct base_err *err)
     return BASE_OK;
 }
 
-static int flush_commit(struct lsm_table *table, struct base_err *err)
+static int flush_commit(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     BASE_TRY(commit_output(table, err));
-    flush_reset(table);
+    flush_reset(job);
     pthread_mutex_lock(&table->lock);
     if (table->clean_after_flush)
         lsmi_request_major(table, LSM_TASK_CLEANUP);

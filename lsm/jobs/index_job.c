@@ -124,8 +124,9 @@ static bool is_index_wanted(void *ctx, uint32_t index_id)
     return is_rebuilt || !lsmi_component_exists(table->index_job.sst, index_id);
 }
 
-static void job_reset(struct lsm_table *table)
+static void job_reset(struct lsmi_table_job *job)
 {
+    struct lsm_table *table = job->table;
     struct lsmi_index_job *j = &table->index_job;
     j->copy = (struct lsmi_copy){0};
     lsmi_sst_source_fini(&j->source);
@@ -148,8 +149,9 @@ static void job_reset(struct lsm_table *table)
 }
 
 /* Chooses an SSTable that lacks an index or awaits a rebuild, and opens its scan and the build. */
-static int pick_sstable(struct lsm_table *table, struct base_err *err)
+static int pick_sstable(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     struct lsm_store *store = table->store;
     struct lsmi_index_job *j = &table->index_job;
     j->version = lsmi_version_acquire(table);
@@ -206,8 +208,9 @@ static void publish_progress(struct lsm_table *table, double scanned)
 }
 
 /* Passes about LSMI_STEP_BYTES of the SSTable's rows to the build. */
-static int scan_rows(struct lsm_table *table, struct base_err *err)
+static int scan_rows(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     struct lsmi_index_job *j = &table->index_job;
     const int rc = lsmi_sink_copy(lsmi_index_build_sink(j->build), &j->source.source,
                                   LSMI_STEP_BYTES, &j->copy, err);
@@ -219,8 +222,9 @@ static int scan_rows(struct lsm_table *table, struct base_err *err)
 }
 
 /* Runs one step of writing the index files, and attaches them to the SSTable after the last one. */
-static int finish_build(struct lsm_table *table, struct base_err *err)
+static int finish_build(struct lsmi_table_job *job, struct base_err *err)
 {
+    struct lsm_table *table = job->table;
     struct lsmi_index_job *j = &table->index_job;
     struct lsmi_sink *sink = lsmi_index_build_sink(j->build);
     bool done;
@@ -238,15 +242,15 @@ static int finish_build(struct lsm_table *table, struct base_err *err)
     if (j->serves_rebuild)
         j->job.request->next_id = j->sst->info.id + 1;
     pthread_mutex_unlock(&table->lock);
-    job_reset(table);
+    job_reset(job);
     return BASE_OK;
 }
 
 /* The job. */
 
-static uint64_t get_bytes_read(struct lsm_table *table)
+static uint64_t get_bytes_read(struct lsmi_table_job *job)
 {
-    return lsmi_sst_source_position(&table->index_job.source);
+    return lsmi_sst_source_position(&job->table->index_job.source);
 }
 
 void lsmi_index_job_init(struct lsm_table *table)
@@ -416,6 +420,7 @@ void lsm_index_list_files(struct lsm_table *table, uint32_t index_id,
 
 size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TASKS_MAX])
 {
+    _Static_assert(LSM_TASKS_MAX == LSMI_COMPACTION_JOBS + 2, "a task for each job");
     size_t n = 0;
 
     pthread_mutex_lock(&table->lock);
@@ -427,11 +432,9 @@ size_t lsm_table_get_tasks(struct lsm_table *table, struct lsm_task tasks[LSM_TA
         rebuild = *table->index_job.job.request;
     if (table->verification.total)
         tasks[n++] = table->verification;
-    if (table->compact_inputs)
-        tasks[n++] =
-            (struct lsm_task){table->maintenance.running,
-                              (uint64_t)(table->compact.job.fraction * (double)table->compact_size),
-                              table->compact_size, table->compact_inputs};
+    for (size_t i = 0; i < LSMI_COMPACTION_JOBS; i++)
+        if (table->compactions[i].task.sstables)
+            tasks[n++] = table->compactions[i].task;
     pthread_mutex_unlock(&table->lock);
 
     if (!building)

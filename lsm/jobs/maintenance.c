@@ -1,6 +1,6 @@
-/* Operators' requests to a table's compaction job: major compactions, rewrites of single SSTables,
- * stopping, the switch for automatic compaction and the rate limit (lsm/lsm.h). The job itself is
- * in lsm/jobs/compaction_schedule.c. */
+/* Operators' requests to a table's compaction jobs: major compactions, rewrites of single SSTables,
+ * stopping, the switch for automatic compaction and the rate limit (lsm/lsm.h). This file also slows
+ * down writers when compaction is behind. The jobs themselves are in lsm/jobs/compaction_schedule.c. */
 #include "lsm/store_private.h"
 
 #include "base/clock.h"
@@ -10,7 +10,7 @@
 #define PAUSE_AFTER_STOP_NS (60 * LSMI_SECOND_NS)
 #define BIT(kind) (1u << (kind))
 #define AUTOMATIC_KINDS (BIT(LSM_TASK_COMPACTION) | BIT(LSM_TASK_TOMBSTONE_COMPACTION))
-#define MAJOR_KINDS (BIT(LSM_TASK_MAJOR_COMPACTION) | BIT(LSM_TASK_CLEANUP))
+#define MAJOR_KINDS (LSMI_MERGING_KINDS | BIT(LSM_TASK_CLEANUP))
 
 /* Automatic compaction. */
 
@@ -45,6 +45,11 @@ bool lsmi_may_compact_automatically(struct lsm_table *table)
 
 /* Major compactions. One serves all requests that were made before it began. */
 
+static struct lsmi_table_job *get_request_job(struct lsm_table *table)
+{
+    return &table->compactions[LSMI_FOR_REQUESTS].job;
+}
+
 static int report_stop(struct base_err *err)
 {
     return base_err_set(err, BASE_E_INTERRUPTED,
@@ -53,21 +58,17 @@ static int report_stop(struct base_err *err)
 
 void lsmi_request_major(struct lsm_table *table, enum lsm_task_kind kind)
 {
-    struct lsmi_table_job *job = &table->compact.job;
-    if (job->requested == job->done)
-        table->maintenance.major_kinds = 0;
     table->maintenance.major_kinds |= BIT(kind);
-    job->requested++;
+    table->maintenance.next_kinds |= BIT(kind);
+    get_request_job(table)->requested++;
 }
 
-enum lsm_task_kind lsmi_get_major_kind(struct lsm_table *table)
+enum lsm_task_kind lsmi_get_major_kind(unsigned kinds)
 {
-    pthread_mutex_lock(&table->lock);
-    const unsigned kinds = table->maintenance.major_kinds;
-    pthread_mutex_unlock(&table->lock);
     return kinds & BIT(LSM_TASK_REQUIRED_COMPACTION) ? LSM_TASK_REQUIRED_COMPACTION
            : kinds & BIT(LSM_TASK_MAJOR_COMPACTION)  ? LSM_TASK_MAJOR_COMPACTION
-                                                     : LSM_TASK_CLEANUP;
+           : kinds & BIT(LSM_TASK_CLEANUP)           ? LSM_TASK_CLEANUP
+                                                     : LSM_TASK_TOMBSTONE_COMPACTION;
 }
 
 struct major_wait {
@@ -99,25 +100,22 @@ int lsmi_run_major(struct lsm_table *table, enum lsm_task_kind kind, const struc
     lsmi_request_major(table, kind);
     pthread_mutex_unlock(&table->lock);
     lsmi_compact_schedule(table);
-    int rc = lsmi_table_job_wait(&table->compact.job, &(struct lsm_wait){keep_waiting, &w}, err);
+    int rc = lsmi_table_job_wait(get_request_job(table), &(struct lsm_wait){keep_waiting, &w}, err);
     return was_stopped(&w) ? report_stop(err) : rc;
 }
 
-int lsm_compact_and_split(struct lsm_table *table, const struct lsm_wait *wait,
-                          struct base_err *err)
+int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct lsm_wait *wait,
+                struct base_err *err)
 {
-    pthread_mutex_lock(&table->lock);
-    const bool splits = table->desc->desc.compaction.strategy == MODEL_STRATEGY_SIZE_TIERED;
-    pthread_mutex_unlock(&table->lock);
-    struct lsm_table_stats before, after;
-    lsm_table_get_stats(table, &before);
-    atomic_fetch_add(&table->maintenance.split_calls, 1);
-    int rc = lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
-    /* The shares were taken from the inputs. If much of those was obsolete, divide what remains. */
-    lsm_table_get_stats(table, &after);
-    if (rc == BASE_OK && splits && after.disk_bytes < before.disk_bytes - before.disk_bytes / 8)
-        rc = lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
-    atomic_fetch_sub(&table->maintenance.split_calls, 1);
+    if (table)
+        return lsmi_run_major(table, LSM_TASK_MAJOR_COMPACTION, wait, err);
+    const struct lsmi_tables tables = lsmi_tables_acquire(store);
+    if (!tables.items)
+        return base_err_no_memory(err, "compact");
+    int rc = BASE_OK;
+    for (size_t i = 0; i < tables.count && rc == BASE_OK; i++)
+        rc = lsmi_run_major(tables.items[i], LSM_TASK_MAJOR_COMPACTION, wait, err);
+    lsmi_tables_release(tables);
     return rc;
 }
 
@@ -134,10 +132,10 @@ static struct base_uuid make_record_id(int64_t now_us, uint64_t number)
     return id;
 }
 
-void lsmi_record_compaction(struct lsm_table *table, uint64_t output_bytes)
+void lsmi_record_compaction(const struct lsmi_compact *c, uint64_t output_bytes)
 {
+    struct lsm_table *table = c->job.table;
     struct lsm_store *store = table->store;
-    const struct lsmi_compact *c = &table->compact;
     const int64_t now_us = base_clock_wall(store->options.clock).us;
     pthread_mutex_lock(&store->queue_lock);
     const uint64_t number = atomic_fetch_add(&store->compactions, 1);
@@ -167,56 +165,18 @@ size_t lsm_get_compaction_history(struct lsm_store *store,
 
 /* Rewrites of single SSTables. */
 
-/* Returns whether a rewrite might store rows of the SSTable in columnar blocks. */
-static bool may_become_columnar(struct lsm_store *store, const struct lsm_sstable_info *info)
+/* Abandons the running compactions whose kind is one of `kinds`, and returns their number. Under
+ * table->lock. */
+static size_t abandon_compactions(struct lsm_table *table, unsigned kinds)
 {
-    return store->options.columnar != MODEL_COLUMNAR_NEVER && !info->is_columnar_validated &&
-           info->row_count >= MODEL_CUTTER_ROWS_MIN && info->row_count != info->partition_count;
-}
-
-static bool is_outdated(struct lsm_store *store, const struct lsm_sstable_info *info,
-                        const struct lsm_table_desc *desc)
-{
-    return may_become_columnar(store, info) || info->format_version != LSMI_SST_VERSION ||
-           !info->expiry.is_known || info->compressor != desc->compressor;
-}
-
-/* The oldest data is rewritten first. Once it has lost its deleted rows, the tombstones in newer
- * SSTables can be purged in the same pass. */
-struct lsm_sstable *lsmi_pick_rewrite(struct lsm_table *table, const struct lsmi_version *version,
-                                      const struct lsm_table_desc *desc, struct lsmi_request *out)
-{
-    struct lsm_sstable *next = NULL;
-    pthread_mutex_lock(&table->lock);
-    struct lsmi_request *request = table->compact.job.request;
-    if (request && !request->end_id)
-        /* The request may be newer than `version`, and then includes the SSTables since added. */
-        request->end_id = lsmi_version_get_id_limit(table->version);
-
-    for (size_t i = 0; request && i < version->sstable_count; i++) {
-        struct lsm_sstable *sst = version->sstables[i];
-        if (sst->info.id < request->end_id && lsmi_sstable_health(sst) == LSMI_INTACT &&
-            (!request->only_outdated || is_outdated(table->store, &sst->info, desc)) &&
-            (!next || sst->info.ts_min < next->info.ts_min))
-            next = sst;
+    size_t count = 0;
+    for (struct lsmi_compact *c = table->compactions; c < table->compactions + LSMI_COMPACTION_JOBS;
+         c++) {
+        const bool matches = c->task.sstables && (kinds & BIT(c->task.kind));
+        c->job.is_abandoned |= matches;
+        count += matches;
     }
-
-    if (next)
-        *out = *request;
-    else if (request && version == table->version)
-        request->is_done = true;
-    else if (request) /* look again, at the current version */
-        table->compact.job.again = true;
-    pthread_mutex_unlock(&table->lock);
-    return next;
-}
-
-/* Abandons the running compaction if its kind is one of `kinds`. Under table->lock. */
-static bool abandon_compaction(struct lsm_table *table, unsigned kinds)
-{
-    const bool matches = table->compact_inputs && (kinds & BIT(table->maintenance.running));
-    table->compact.job.is_abandoned |= matches;
-    return matches;
+    return count;
 }
 
 /* `failures` is job->failures at the time of the request. */
@@ -291,8 +251,9 @@ int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
 
 static void stop_rewrite(struct lsm_table *table)
 {
-    abandon_compaction(table, BIT(table->compact.job.request->kind));
-    table->compact.job.request = NULL;
+    struct lsmi_table_job *job = get_request_job(table);
+    abandon_compactions(table, BIT(job->request->kind));
+    job->request = NULL;
 }
 
 static const char rewrite_busy_text[] = "a garbage collection or upgrade of the table is already "
@@ -305,7 +266,7 @@ int lsm_collect_garbage(struct lsm_table *table, enum model_overlapping granular
     struct lsmi_request request = {.kind = LSM_TASK_GARBAGE_COLLECTION, .shadowed = granularity};
     if (!table->store->options.read_only)
         BASE_TRY(lsm_flush(table->store, table, wait, err));
-    return lsmi_run_request(&table->compact.job, &request, stop_rewrite, rewrite_busy_text, wait,
+    return lsmi_run_request(get_request_job(table), &request, stop_rewrite, rewrite_busy_text, wait,
                             err);
 }
 
@@ -313,7 +274,7 @@ int lsm_upgrade_sstables(struct lsm_table *table, bool all, const struct lsm_wai
                          struct base_err *err)
 {
     struct lsmi_request request = {.kind = LSM_TASK_UPGRADE, .only_outdated = !all};
-    return lsmi_run_request(&table->compact.job, &request, stop_rewrite, rewrite_busy_text, wait,
+    return lsmi_run_request(get_request_job(table), &request, stop_rewrite, rewrite_busy_text, wait,
                             err);
 }
 
@@ -323,16 +284,14 @@ int lsm_upgrade_sstables(struct lsm_table *table, bool all, const struct lsm_wai
 static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
 {
     struct lsmi_maintenance *m = &table->maintenance;
-    struct lsmi_table_job *job = &table->compact.job;
-    size_t count = 0;
+    struct lsmi_table_job *job = get_request_job(table);
 
     for (unsigned kind = 0; kind < LSM_TASK_KIND_COUNT; kind++)
         m->stops[kind] += (kinds & MAJOR_KINDS & BIT(kind)) != 0;
 
-    if (abandon_compaction(table, kinds & AUTOMATIC_KINDS)) {
+    size_t count = abandon_compactions(table, kinds & AUTOMATIC_KINDS);
+    if (count || (m->major_kinds & kinds & AUTOMATIC_KINDS))
         m->paused_until_ns = lsmi_now_ns(table->store) + PAUSE_AFTER_STOP_NS;
-        count++;
-    }
 
     if (job->request && !job->request->is_done && (kinds & BIT(job->request->kind))) {
         stop_rewrite(table);
@@ -341,9 +300,10 @@ static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
 
     if (job->requested > job->done && (m->major_kinds & kinds & MAJOR_KINDS)) {
         m->major_kinds &= ~(kinds & MAJOR_KINDS);
+        m->next_kinds &= m->major_kinds;
         if (!m->major_kinds) { /* no other request needs it */
             job->done = job->requested;
-            abandon_compaction(table, MAJOR_KINDS);
+            abandon_compactions(table, kinds & MAJOR_KINDS);
         }
         count++;
     }
@@ -366,6 +326,34 @@ size_t lsm_stop_tasks(struct lsm_store *store, unsigned kinds)
     }
     pthread_rwlock_unlock(&store->switch_lock);
     return count;
+}
+
+/* Compaction that is behind. A writer to such a table adds a multiple of its bytes to the store's
+ * deficit, and compactions subtract what they read. The multiple grows with the lag, so the writers
+ * settle at the rate that compaction sustains, whatever limits it. */
+
+enum {
+    LAG_PER_BYTE = 8, /* each written byte needs one byte of compaction for this much excess lag */
+    WRITE_CREDIT_MAX = 2 * LSMI_STEP_BYTES, /* lets writers continue between two steps */
+    WRITE_DEFICIT_MAX = 64 * LSMI_STEP_BYTES,
+};
+
+void lsmi_set_compaction_lag(struct lsm_table *table, unsigned lag)
+{
+    const unsigned before = atomic_exchange(&table->maintenance.lag, lag);
+    table->store->lagging_tables +=
+        (lag > LSMI_LAG_RAISES_PRIORITY) - (before > LSMI_LAG_RAISES_PRIORITY);
+}
+
+void lsmi_slow_down_writer(struct lsm_store *store, unsigned lag, size_t bytes, uint64_t timeout_ns)
+{
+    const uint64_t end_ns =
+        lsmi_now_ns(store) + (timeout_ns < LSMI_POLL_NS ? timeout_ns : LSMI_POLL_NS);
+    while (store->write_deficit > 0 && lsmi_now_ns(store) < end_ns && !lsmi_is_stopping(store))
+        base_executor_wait(store->options.executor, LSMI_WAIT_NS / 4);
+
+    if (store->write_deficit < WRITE_DEFICIT_MAX)
+        store->write_deficit += (int64_t)(bytes * (lag - LSMI_LAG_SLOWS_WRITERS) / LAG_PER_BYTE);
 }
 
 /* The limit on the rate of compactions and index builds, which all tables share. It is a token
@@ -392,6 +380,9 @@ uint64_t lsmi_throttle_charge(struct lsm_store *store, uint64_t bytes)
 {
     struct lsmi_throttle *t = &store->throttle;
     double delay_s = 0;
+    if (store->write_deficit > -WRITE_CREDIT_MAX)
+        store->write_deficit -= (int64_t)bytes;
+
     pthread_mutex_lock(&t->lock);
     if (t->rate_bytes_s) {
         update_debt(store);

@@ -284,7 +284,7 @@ static void log_loss(struct lsm_table *table, const struct lsm_fence *fence)
 static int await_salvage(struct lsm_table *table, const struct lsm_wait *wait, struct base_err *err)
 {
     struct lsm_store *store = table->store;
-    const struct lsmi_table_job *job = &table->compact.job;
+    const struct lsmi_table_job *job = &table->compactions[LSMI_FOR_REQUESTS].job;
     const uint64_t cancellations = atomic_load(&store->cancellations);
     pthread_mutex_lock(&table->lock);
     uint64_t failures = job->failures;

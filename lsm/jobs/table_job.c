@@ -26,7 +26,7 @@ static void note_failure(struct lsmi_table_job *job, const struct base_err *err)
      * reached the disk and then refers to the new file, so the file is kept and the commit is
      * retried. */
     if (job->phase != LSMI_COMMIT)
-        job->ops->reset(table);
+        (job->ops->back_off ? job->ops->back_off : job->ops->reset)(job);
 
     uint64_t delay_ns = job->retry_ns ? job->retry_ns * 2 : RETRY_MIN_NS;
     job->retry_ns = delay_ns < RETRY_MAX_NS ? delay_ns : RETRY_MAX_NS;
@@ -37,6 +37,8 @@ static void note_failure(struct lsmi_table_job *job, const struct base_err *err)
     base_err_copy(&job->err, err);
     job->stopped |= stops;
     job->failing = true;
+    job->fails_to_commit = job->phase == LSMI_COMMIT;
+    lsmi_set_compaction_lag(table, 0); /* slower writers would not help */
     pthread_mutex_unlock(&table->lock);
     lsmi_space_note_job_error(table->store, base_err_code(err), err);
 }
@@ -73,7 +75,7 @@ static uint64_t throttle_delay_ns(const struct lsmi_table_job *job)
 /* Charges the throttle for what the current item has read since the last call. */
 static void charge_throttle(struct lsmi_table_job *job)
 {
-    uint64_t bytes = job->ops->bytes_moved(job->table);
+    uint64_t bytes = job->ops->bytes_moved(job);
     if (bytes > job->charged_bytes) {
         lsmi_throttle_charge(job->table->store, bytes - job->charged_bytes);
         job->charged_bytes = bytes;
@@ -81,7 +83,8 @@ static void charge_throttle(struct lsmi_table_job *job)
 }
 
 /* Returns whether the job may pick a work item. If not, it keeps its place in the queue. Flushes
- * need no turn, because the size of the memtables bounds their memory. */
+ * need no turn, because the size of the memtables bounds their memory. The last turn is kept for
+ * small merges, so that they never wait for long work. */
 static bool take_turn(struct lsmi_table_job *job)
 {
     struct lsm_store *store = job->table->store;
@@ -91,11 +94,17 @@ static bool take_turn(struct lsmi_table_job *job)
     if (!job->is_queued)
         TAILQ_INSERT_TAIL(&store->compaction_queue, job, in_queue);
     job->is_queued = true;
+
+    unsigned turns = store->options.compactions_max, long_turns = turns > 1 ? turns - 1 : 1;
     const struct lsmi_table_job *at = TAILQ_FIRST(&store->compaction_queue);
-    for (unsigned place = 1; at != job && place < store->options.compactions_max; place++)
-        at = TAILQ_NEXT(at, in_queue);
+    for (; at != job && turns > 0; at = TAILQ_NEXT(at, in_queue)) {
+        turns -= at->has_short_items || long_turns > 0;
+        long_turns -= !at->has_short_items && long_turns > 0;
+    }
     pthread_mutex_unlock(&store->queue_lock);
-    return at == job || (job->ops->is_urgent && job->ops->is_urgent(job->table));
+
+    return (turns > 0 && (job->has_short_items || long_turns > 0)) ||
+           (job->ops->is_urgent && job->ops->is_urgent(job));
 }
 
 /* Takes the job out of the queue, unless it is producing files. A commit needs no turn, and would
@@ -116,7 +125,7 @@ static enum base_step job_end(struct lsmi_table_job *job, bool force)
 {
     struct lsm_table *table = job->table;
     struct lsm_store *store = table->store;
-    job->ops->reset(table);
+    job->ops->reset(job);
     end_turn(job);
     pthread_mutex_lock(&table->lock);
     BASE_ASSERT(job->posted && job->phase == LSMI_PICK);
@@ -139,8 +148,14 @@ static enum base_step job_step(struct base_job *base)
     struct lsmi_table_job *job = BASE_CONTAINER(base, struct lsmi_table_job, base);
     struct lsm_table *table = job->table;
     bool stop = lsmi_is_stopping(table->store), was_picking = job->phase == LSMI_PICK;
-    if (!stop && (base->delay_ns = retry_delay_ns(job)) > 0)
+    if (job->ops->lane == BASE_LANE_COMPACT)
+        base->lane = table->store->lagging_tables > 0 ? BASE_LANE_CATCH_UP : BASE_LANE_COMPACT;
+
+    if (!stop && (base->delay_ns = retry_delay_ns(job)) > 0) {
+        if (was_picking && job->ops->back_off)
+            job->ops->back_off(job);
         return BASE_STEP_WAIT;
+    }
 
     pthread_mutex_lock(&table->lock);
     /* A dropped table needs no more work, so the job ends. LSMI_COMMIT still runs, because that
@@ -153,7 +168,7 @@ static enum base_step job_step(struct base_job *base)
         return job_end(job, true);
 
     if (is_abandoned) {
-        job->ops->reset(table);
+        job->ops->reset(job);
         end_turn(job);
         return BASE_STEP_AGAIN;
     }
@@ -168,7 +183,8 @@ static enum base_step job_step(struct base_job *base)
     const bool was_copying = job->phase == LSMI_COPY;
     struct base_err err;
     base_err_clear(&err);
-    if (job->ops->steps[job->phase](table, &err) != BASE_OK) {
+    job->is_blocked = false;
+    if (job->ops->steps[job->phase](job, &err) != BASE_OK) {
         note_failure(job, &err);
         end_turn(job);
         return BASE_STEP_AGAIN;
@@ -180,6 +196,10 @@ static enum base_step job_step(struct base_job *base)
     else if (was_copying && job->phase != LSMI_PICK && job->ops->bytes_moved)
         charge_throttle(job);
 
+    if (job->is_blocked) {
+        base->delay_ns = LSMI_POLL_NS / 4;
+        return BASE_STEP_WAIT;
+    }
     if (was_picking && job->phase == LSMI_PICK)
         return job_end(job, false);
     if (job->retry_ns && job->phase == LSMI_PICK)
@@ -268,8 +288,11 @@ bool lsmi_find_failing_job(struct lsm_store *store, int code, struct base_err *e
     bool failing = false;
     for (size_t t = 0; t < tables.count; t++) {
         struct lsm_table *table = tables.items[t];
-        const struct lsmi_table_job *jobs[] = {&table->flush.job, &table->compact.job,
-                                               &table->index_job.job};
+        const struct lsmi_table_job *jobs[2 + LSMI_COMPACTION_JOBS] = {&table->flush.job,
+                                                                       &table->index_job.job};
+        for (size_t i = 0; i < LSMI_COMPACTION_JOBS; i++)
+            jobs[2 + i] = &table->compactions[i].job;
+
         pthread_mutex_lock(&table->lock);
         for (size_t i = 0; i < BASE_COUNT(jobs); i++)
             if (jobs[i]->failing && (code == BASE_OK || jobs[i]->err.code == code)) {

@@ -17,6 +17,7 @@ struct lsmi_output_config {
     uint64_t partition_count;  /* upper estimate for one SSTable, which sizes its Bloom filter */
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */
     int64_t purged_before_s;                 /* see struct lsm_expiry_stats */
+    uint64_t major_id;                       /* see struct lsm_sstable_info */
     /* The store fills in the rest (lsmi_output_config_init). The pointers are borrowed until the
      * output is closed. */
     struct lsm_store *store;

@@ -298,10 +298,10 @@ int lsmi_spill_check_interrupt(const struct lsm_wait *wait, struct base_err *err
 
 static int open_redated(void *ctx, struct model_source **out, struct base_err *err);
 
-/* Merges the SSTables into a new one. If `redated` is not NULL, they are its runs of one table, and
- * are redated. The other parameters are those of lsmi_spill_write_table. */
+/* Merges the SSTables into `sink`, or if that is NULL into the file `out`, which exists only unless
+ * *is_empty is set. If `redated` is not NULL, they are its runs of one table, and are redated. */
 static int merge_sstables(struct lsm_spill *redated, struct lsm_sstable *const *inputs,
-                          size_t count, const struct lsmi_sst_params *out, struct lsmi_sink *index,
+                          size_t count, const struct lsmi_sst_params *out, struct lsmi_sink *sink,
                           const struct lsm_wait *wait, bool *is_empty, struct base_err *err)
 {
     const struct lsmi_compaction_config config = {.out = *out,
@@ -311,7 +311,7 @@ static int merge_sstables(struct lsm_spill *redated, struct lsm_sstable *const *
                                                   .ctx = redated,
                                                   .now_s = INT64_MIN,
                                                   .gc_before_s = INT64_MIN,
-                                                  .sink = index};
+                                                  .sink = sink};
 
     struct lsmi_compaction *compaction;
     struct lsm_sstable_info info = {0};
@@ -325,8 +325,8 @@ static int merge_sstables(struct lsm_spill *redated, struct lsm_sstable *const *
     return rc;
 }
 
-int lsmi_spill_write_table(struct lsm_spill *spill, const struct lsmi_sst_params *out,
-                           struct lsmi_sink *index, const struct lsm_wait *wait, bool *is_empty,
+int lsmi_spill_write_table(struct lsm_spill *spill, struct base_uuid table_id,
+                           struct lsmi_sink *sink, const struct lsm_wait *wait,
                            struct base_err *err)
 {
     struct lsm_sstable **inputs = malloc((spill->run_count + 1) * sizeof *inputs);
@@ -334,14 +334,14 @@ int lsmi_spill_write_table(struct lsm_spill *spill, const struct lsmi_sst_params
     if (!inputs)
         return base_err_no_memory(err, NULL);
     for (size_t i = 0; i < spill->run_count; i++)
-        if (base_uuid_equal(spill->runs[i].table_id, out->table_id))
+        if (base_uuid_equal(spill->runs[i].table_id, table_id))
             inputs[count++] = spill->runs[i].sstable;
 
     spill->scan = MODEL_READ_INIT;
-    spill->scan.table_id = out->table_id;
+    spill->scan.table_id = table_id;
     spill->scan.slices = model_slices_all;
-    const int rc = merge_sstables(spill->redate ? spill : NULL, inputs, count, out, index, wait,
-                                  is_empty, err);
+    const int rc = merge_sstables(spill->redate ? spill : NULL, inputs, count,
+                                  &(struct lsmi_sst_params){0}, sink, wait, &(bool){false}, err);
     free(inputs);
     return rc;
 }

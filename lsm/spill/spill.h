@@ -91,14 +91,12 @@ void lsm_spill_set_redating(struct lsm_spill *spill, lsm_spill_redate_fn *redate
 /* For use inside lsm/. */
 
 struct lsmi_sink;
-struct lsmi_sst_params;
 
-/* Merges all runs of the table out->table_id into a new SSTable, and passes its contents to `index`
- * too unless that is NULL. Nothing expires, and no tombstone is purged. Sets *is_empty if no data
- * remained, in which case there is no file. A failure leaves no file either. */
-BASE_MUST int lsmi_spill_write_table(struct lsm_spill *spill, const struct lsmi_sst_params *out,
-                                     struct lsmi_sink *index, const struct lsm_wait *wait,
-                                     bool *is_empty, struct base_err *err);
+/* Passes the merge of all runs of a table to `sink`, and finishes that. Nothing expires, and no
+ * tombstone is purged. */
+BASE_MUST int lsmi_spill_write_table(struct lsm_spill *spill, struct base_uuid table_id,
+                                     struct lsmi_sink *sink, const struct lsm_wait *wait,
+                                     struct base_err *err);
 /* Returns INTERRUPTED if `wait`, which may be NULL, asks to stop. */
 BASE_MUST int lsmi_spill_check_interrupt(const struct lsm_wait *wait, struct base_err *err);
 

@@ -278,6 +278,7 @@ static const struct field metadata_fields[] = {
     FIELD(93, U64, false, large_row_size_max),
     FIELD(94, U64, false, large_row_tokens),
     FIELD(95, U32, false, filter_has_keys),
+    FIELD(96, U64, false, major_id),
 };
 enum { TAG_OPTIONAL_MIN = 90 }; /* fields from this tag on are numbers, and are omitted if 0 */
 enum { TAG_PARTITION_SIZES = 50, TAG_CELL_COUNTS = 51 }; /* optional */

@@ -228,6 +228,7 @@ struct lsm_sstable {
     /* Set if the store must preserve the corrupt file when it replaces it with a new SSTable of the
      * readable data, because the file may hold the only copy of the rest. */
     _Atomic bool keep;
+    atomic_uint claims; /* the store's compactions that have or want it (enum lsmi_claim) */
     _Atomic uint32_t refs;
     _Atomic bool removed; /* remove the file with the last reference */
     struct base_fs *fs;

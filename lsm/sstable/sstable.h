@@ -73,6 +73,9 @@ struct lsm_sstable_info { /* see "Metadata" in docs/formats/sstable.md */
     int compressor;
     uint32_t level;
     int64_t window_length; /* not 0 if the file was written for one time window of this length */
+    /* If not 0, the file is a result of a major compaction of the SSTables with lower ids than this.
+     * That compaction is complete once none of them remains. */
+    uint64_t major_id;
     struct lsm_expiry_stats expiry;
 };
 
@@ -108,6 +111,7 @@ struct lsmi_sst_params {
     bool filter_has_keys;  /* for an index, in which many partition keys share a token */
     uint32_t level;        /* compaction level */
     int64_t window_length; /* see struct lsm_sstable_info */
+    uint64_t major_id;     /* likewise */
     uint64_t commitlog_from, commitlog_upto; /* commit log positions covered */
     int64_t repaired_at_ms;
     struct base_uuid pending_repair;

@@ -763,6 +763,7 @@ static void set_info(struct lsmi_sst_writer *w, const struct lsmi_sst_params *pa
     info->is_columnar_validated = params->columnar != MODEL_COLUMNAR_NEVER;
     info->level = params->level;
     info->window_length = params->window_length;
+    info->major_id = params->major_id;
     info->expiry.written_s = params->written_s;
     info->expiry.purged_before_s = params->purged_before_s;
 

@@ -3,7 +3,7 @@
  *    local SSTables, one for each source SSTable. The sender is not trusted:
  *    lsm/sstable/block_import.c derives a block's contents from its bytes. Pages of merged rows
  *    become one sorted run. Both go through lsm/output/, and get their indexes as a flush does.
- *  - A load commits a spilled transaction, with one SSTable for each of its tables.
+ *  - A load commits a spilled transaction, with one sorted run for each of its tables.
  *
  * Crash safety: one manifest edit adds all the files. Before it they are unreferenced, and the next
  * open removes them. A failed edit may still be durable, so after one the files are kept unless a
@@ -11,8 +11,8 @@
 #include "base/log.h"
 #include "lsm/cdc/load.h"
 #include "lsm/commitlog/commitlog.h"
+#include "lsm/compaction/chain.h"
 #include "lsm/core/shipping.h"
-#include "lsm/index/index.h"
 #include "lsm/spill/spill.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
@@ -224,12 +224,14 @@ static int import_partition(struct lsmi_import *import, struct model_partition p
     if (!import->output || continues || import->in.partition_count >= OUTPUT_PARTITIONS_MAX) {
         /* The rows are merged, so those of a leveled table belong in its last level. */
         const struct model_compaction *options = &import->desc->desc.compaction;
-        const struct lsmi_layout leveled = {.level = LSM_LEVEL_COUNT - 1,
-                                            .size_max = (uint64_t)options->sstable_size};
-        BASE_TRY(begin_output(
-            import,
-            options->strategy == MODEL_STRATEGY_LEVELED ? leveled : lsmi_plan_flush(options, 0),
-            err));
+        struct lsmi_layout layout =
+            lsmi_plan_flush(options, 0, lsmi_get_file_size_limit(import->table->store, 0));
+        if (options->strategy == MODEL_STRATEGY_LEVELED) {
+            layout.level = LSM_LEVEL_COUNT - 1;
+            if ((uint64_t)options->sstable_size < layout.size_max)
+                layout.size_max = (uint64_t)options->sstable_size;
+        }
+        BASE_TRY(begin_output(import, layout, err));
     }
 
     /* The sink needs the key beyond the end of the page. */
@@ -425,8 +427,10 @@ void lsmi_imports_close(struct lsm_store *store)
 enum { ROWS_PER_POLL = 1024 }; /* rows that are read between checks for an interrupt */
 
 struct load_table {
-    struct lsm_table *table;      /* holds a reference */
-    struct lsm_sstable *sstable;  /* NULL until it is written, and if no data remained */
+    struct lsm_table *table;             /* holds a reference */
+    struct lsmi_output *output;          /* NULL until it is written */
+    struct lsm_sstable *const *sstables; /* those of `output`, in the order of their keys */
+    size_t count;                        /* 0 if no data remained */
     struct lsmi_version *version; /* the table's next version; once installed, the previous one */
     struct lsmi_load_changes *changes; /* NULL if the table captures none */
 };
@@ -435,8 +439,7 @@ struct lsm_load {
     struct lsm_store *store;
     struct lsm_spill *spill;
     bool may_be_committed; /* the manifest may reference the files, so they must not be removed */
-    struct model_read all; /* these two serve lsm_load_read() */
-    struct lsmi_sst_source scan;
+    struct lsmi_chains *scan; /* serves lsm_load_read() */
     size_t table_count;
     struct load_table tables[];
 };
@@ -444,19 +447,18 @@ struct lsm_load {
 /* Releases what has been written for a table, and removes its files unless they were committed. */
 static void discard_load_files(const struct lsm_load *load, struct load_table *t)
 {
-    if (t->sstable && !load->may_be_committed)
-        lsmi_sst_mark_removed(t->sstable);
+    if (t->output && !load->may_be_committed)
+        lsmi_output_discard(t->output);
     lsmi_load_changes_free(t->changes);
-    lsmi_sst_release(t->sstable);
-    t->changes = NULL;
-    t->sstable = NULL;
+    lsmi_output_close(t->output);
+    *t = (struct load_table){.table = t->table};
 }
 
 void lsm_load_close(struct lsm_load *load)
 {
     if (!load)
         return;
-    lsmi_sst_source_fini(&load->scan);
+    lsmi_chains_free(load->scan);
     for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
         lsmi_version_release(t->version);
@@ -520,85 +522,73 @@ int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_l
     return BASE_OK;
 }
 
-/* Passes the contents of a load's SSTable to its changes, and to its index build if it has one. */
-struct capturing_sink {
-    struct lsmi_sink sink;
-    struct lsmi_load_changes *changes;
-    struct lsmi_sink *index;
-};
-
-static int capture_partition(struct lsmi_sink *sink, const struct model_partition *partition,
-                             struct base_err *err)
+/* Writes the changes of a table that captures them, from its new SSTables. With `as_effects`, they
+ * are the effects that these have on the stored data. */
+static int capture_changes(struct lsm_load *load, struct load_table *t, bool as_effects,
+                           const struct lsm_wait *wait, struct base_err *err)
 {
-    const struct capturing_sink *s = BASE_CONTAINER(sink, struct capturing_sink, sink);
-    const int rc = lsmi_load_changes_add_partition(s->changes, partition, err);
-    return rc == BASE_OK && s->index ? s->index->partition(s->index, partition, err) : rc;
+    struct model_source *rows;
+    struct model_partition partition;
+    struct model_item item;
+    uint64_t count = 0;
+    lsmi_load_changes_free(t->changes);
+    BASE_TRY(lsmi_changes_open_load(t->table, t->sstables[0]->info.id, &t->changes, err));
+    if (!t->changes)
+        return BASE_OK;
+    t->changes->rewrite = as_effects ? lsmi_changes_put_effect : NULL;
+    t->changes->table = t->table;
+    BASE_TRY(lsm_load_read(load, t->table->id, &rows, err));
+
+    int rc = BASE_OK;
+    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
+           partition.pkey.len) {
+        rc = lsmi_load_changes_add_partition(t->changes, &partition, err);
+        do {
+            if (rc == BASE_OK && count++ % ROWS_PER_POLL == 0)
+                rc = lsmi_spill_check_interrupt(wait, err);
+            if (rc == BASE_OK)
+                rc = rows->ops->next(rows, &item, err);
+        } while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
+                 (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
+    }
+    rows->ops->close(rows);
+    return rc == BASE_OK ? lsmi_load_changes_finish(t->changes, err) : rc;
 }
 
-static int capture_item(struct lsmi_sink *sink, const struct model_item *item, struct base_err *err)
-{
-    const struct capturing_sink *s = BASE_CONTAINER(sink, struct capturing_sink, sink);
-    const int rc = lsmi_load_changes_add_item(s->changes, item, err);
-    return rc == BASE_OK && s->index ? s->index->item(s->index, item, err) : rc;
-}
-
-static int catch_up_index(struct lsmi_sink *sink, size_t step_bytes, bool *was_busy,
-                          struct base_err *err)
-{
-    struct capturing_sink *c = BASE_CONTAINER(sink, struct capturing_sink, sink);
-    return lsmi_sink_catch_up(c->index, step_bytes, was_busy, err);
-}
-
-static int finish_capture(struct lsmi_sink *sink, size_t step_bytes, bool *done,
-                          struct base_err *err)
-{
-    const struct capturing_sink *s = BASE_CONTAINER(sink, struct capturing_sink, sink);
-    *done = true;
-    const int rc = s->index ? s->index->finish(s->index, step_bytes, done, err) : BASE_OK;
-    return rc == BASE_OK && *done ? lsmi_load_changes_finish(s->changes, err) : rc;
-}
-
-/* Merges the table's runs into t->sstable, and builds the indexes that the table has now. This
+/* Merges the table's runs into new SSTables, and builds the indexes that the table has now. This
  * replaces the result of an earlier call. */
 static int write_load_table(struct lsm_load *load, struct load_table *t,
                             const struct lsm_wait *wait, struct base_err *err)
 {
-    struct lsm_store *store = load->store;
     struct lsmi_desc *desc = lsmi_desc_acquire(t->table);
-    struct lsmi_index_build *index = NULL;
-    char path[LSMI_PATH_MAX];
-    struct lsmi_sst_params params = lsmi_sstable_params(t->table, &desc->desc, path);
-    bool is_empty = true;
-    int rc = BASE_OK;
-
-    params.streams = true;
-    discard_load_files(load, t);
-
-    if (desc->desc.indexer) {
-        const struct lsmi_index_config config = {.sst = params,
-                                                 .dir = store->sstable_dir,
-                                                 .indexer = desc->desc.indexer,
-                                                 .memory_max = store->options.index_build_size_max};
-        rc = lsmi_index_build_open(&config, &index, err);
+    struct lsmi_output_config config = lsmi_output_config_init(t->table, &desc->desc);
+    size_t run_count;
+    const struct lsm_spill_run *runs = lsm_spill_get_runs(load->spill, &run_count);
+    uint64_t size = 0;
+    for (size_t i = 0; i < run_count; i++) {
+        size += runs[i].size;
+        if (base_uuid_equal(runs[i].table_id, t->table->id))
+            config.partition_count += runs[i].sstable->info.partition_count;
     }
 
-    if (rc == BASE_OK)
-        rc = lsmi_changes_open_load(t->table, params.id, &t->changes, err);
-    struct capturing_sink capturing = {
-        {capture_partition, capture_item, finish_capture, catch_up_index},
-        t->changes,
-        index ? lsmi_index_build_sink(index) : NULL};
+    config.layout.size_max =
+        lsmi_get_file_size(&desc->desc.compaction, lsmi_get_file_size_limit(load->store, size));
+    config.make_params = make_params;
+    discard_load_files(load, t);
 
+    int rc = lsmi_output_open(&config, &t->output, err);
     if (rc == BASE_OK)
-        rc = lsmi_spill_write_table(load->spill, &params,
-                                    t->changes ? &capturing.sink : capturing.index, wait, &is_empty,
-                                    err);
-    if (rc == BASE_OK && !is_empty)
-        rc = lsmi_sstable_open(store, params.id, index, &t->sstable, err);
+        rc = lsmi_spill_write_table(load->spill, t->table->id, lsmi_output_get_sink(t->output),
+                                    wait, err);
+    if (rc == BASE_OK)
+        t->sstables = lsmi_output_get_sstables(t->output, &t->count);
+    if (rc == BASE_OK && t->count)
+        rc = capture_changes(load, t, false, wait, err);
 
-    if (rc != BASE_OK)
+    if (rc != BASE_OK) {
         base_err_wrap(err, rc, "write the rows of %s", desc->desc.name);
-    lsmi_index_build_close(index);
+        discard_load_files(load, t);
+    }
     lsmi_desc_release(desc);
     return rc;
 }
@@ -622,46 +612,17 @@ int lsm_load_read(struct lsm_load *load, struct base_uuid table_id, struct model
 {
     const struct load_table *t = find_load_table(load, table_id);
     *out = NULL;
-    if (!t || !t->sstable)
+    if (!t || !t->count)
         return BASE_OK;
 
-    load->all = MODEL_READ_INIT;
-    load->all.slices = model_slices_all;
-    BASE_TRY(lsmi_sst_source_init_scan(&load->scan, t->sstable, &load->all, err));
-    *out = &load->scan.source;
+    size_t chain_count;
+    lsmi_chains_free(load->scan);
+    if (!(load->scan = lsmi_chains_new(t->sstables, t->count)))
+        return base_err_no_memory(err, "load");
+
+    *out = *lsmi_chains_get_sources(load->scan, &chain_count);
+    BASE_ASSERT(chain_count == 1);
     return BASE_OK;
-}
-
-/* Writes the changes of a table again, as the effects that its SSTable has on the stored data. */
-static int capture_effects(struct lsm_load *load, struct load_table *t, const struct lsm_wait *wait,
-                           struct base_err *err)
-{
-    struct model_source *rows;
-    struct model_partition partition;
-    struct model_item item;
-    uint64_t count = 0;
-    lsmi_load_changes_free(t->changes);
-    BASE_TRY(lsmi_changes_open_load(t->table, lsmi_sst_info(t->sstable)->id, &t->changes, err));
-    if (!t->changes)
-        return BASE_OK;
-    t->changes->rewrite = lsmi_changes_put_effect;
-    t->changes->table = t->table;
-    BASE_TRY(lsm_load_read(load, t->table->id, &rows, err));
-
-    int rc = BASE_OK;
-    while (rc == BASE_OK && (rc = rows->ops->partition(rows, &partition, err)) == BASE_OK &&
-           partition.pkey.len) {
-        rc = lsmi_load_changes_add_partition(t->changes, &partition, err);
-        do {
-            if (rc == BASE_OK && count++ % ROWS_PER_POLL == 0)
-                rc = lsmi_spill_check_interrupt(wait, err);
-            if (rc == BASE_OK)
-                rc = rows->ops->next(rows, &item, err);
-        } while (rc == BASE_OK && item.kind != MODEL_ITEM_END &&
-                 (rc = lsmi_load_changes_add_item(t->changes, &item, err)) == BASE_OK);
-    }
-    rows->ops->close(rows);
-    return rc == BASE_OK ? lsmi_load_changes_finish(t->changes, err) : rc;
 }
 
 int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct lsm_wait *wait,
@@ -669,9 +630,8 @@ int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct l
 {
     for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
-        if (t->changes && t->sstable &&
-            lsmi_changes_note_load(t->table, lsmi_sst_info(t->sstable), now_us))
-            BASE_TRY(capture_effects(load, t, wait, err));
+        if (t->changes && lsmi_changes_note_load(t->table, t->sstables, t->count, now_us))
+            BASE_TRY(capture_changes(load, t, true, wait, err));
     }
     return BASE_OK;
 }
@@ -691,10 +651,11 @@ static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, str
         BASE_TRY(lsm_table_check_epoch(t->table, UINT64_MAX, err));
         BASE_TRY(lsmi_table_check_suspended(t->table, err));
 
-        if (!t->sstable)
+        if (!t->count)
             continue;
-        t->version = build_next_version(t->table->version, &t->sstable, 1);
-        lsmi_edit_add_file(edit, &t->sstable->info);
+        t->version = build_next_version(t->table->version, t->sstables, t->count);
+        for (size_t k = 0; k < t->count; k++)
+            lsmi_edit_add_file(edit, &t->sstables[k]->info);
         if (base_buf_end(edit) != BASE_OK || !t->version)
             return base_err_no_memory(err, "load");
         BASE_TRY(lsmi_changes_prepare_load(t->table, t->changes, &change_bytes, err));
@@ -724,7 +685,7 @@ static void install_load_versions(struct lsm_load *load)
     lsmi_change_begin(load->store, 1);
     for (size_t i = 0; i < load->table_count; i++) {
         struct load_table *t = &load->tables[i];
-        if (!t->sstable)
+        if (!t->count)
             continue;
         pthread_mutex_lock(&t->table->lock);
         t->version = lsmi_version_swap_changed(t->table, t->version);
@@ -761,8 +722,8 @@ int lsm_load_commit(struct lsm_load *load, struct base_err *err)
     pthread_mutex_unlock(&store->changes.io_lock);
 
     for (size_t i = 0; rc == BASE_OK && i < load->table_count; i++)
-        if (load->tables[i].sstable)
-            lsmi_index_prune(load->tables[i].table, load->tables[i].sstable);
+        for (size_t k = 0; k < load->tables[i].count; k++)
+            lsmi_index_prune(load->tables[i].table, load->tables[i].sstables[k]);
     pthread_mutex_unlock(&store->manifest_lock);
     base_buf_fini(&edit);
     BASE_TRY(rc);

@@ -13,12 +13,13 @@ struct net_internode *node_internode(struct node *node)
 
 void node_get_lane_stats(struct node *node, int lane, struct node_stage_stats *out)
 {
-    static const char *const names[BASE_LANE_COUNT] = {[BASE_LANE_SYNC] = "CommitLogSync",
-                                                       [BASE_LANE_FLUSH] = "MemtableFlushWriter",
-                                                       [BASE_LANE_COMPACT] = "CompactionExecutor",
-                                                       [BASE_LANE_READ] = "ReadPrefetch",
-                                                       [BASE_LANE_AUTH] =
-                                                           "Native-Transport-Auth-Requests"};
+    static const char *const names[BASE_LANE_COUNT] = {
+        [BASE_LANE_SYNC] = "CommitLogSync",
+        [BASE_LANE_FLUSH] = "MemtableFlushWriter",
+        [BASE_LANE_COMPACT] = "CompactionExecutor",
+        [BASE_LANE_READ] = "ReadPrefetch",
+        [BASE_LANE_CATCH_UP] = "CompactionCatchUp",
+        [BASE_LANE_AUTH] = "Native-Transport-Auth-Requests"};
     struct node_lane_stats s;
     node_executor_get_stats(node->executor, (enum base_lane)lane, &s);
     *out = (struct node_stage_stats){.name = names[lane],

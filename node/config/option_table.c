@@ -220,7 +220,7 @@ const struct nodei_option nodei_options[] = {
      "64MiB/s", NULL, "Maximum rate of all compactions together. `0` disables the limit."},
     {"concurrent_compactors", NULL, NODEI_KIND_NUMBER, FIELD(concurrent_compactors), 0,
      NODE_LANE_THREADS_MAX, "0", NULL,
-     "Maximum number of threads for compactions and index builds. A table runs one compaction at a "
+     "Maximum number of threads for compactions and index builds. A table runs up to four at a "
      "time. `0` selects half of the CPUs, from 2 to 8, as far as `memory_limit` allows."},
     {"concurrent_reads", NULL, NODEI_KIND_NUMBER, FIELD(concurrent_reads), 0, 4096, "0", NULL,
      "Maximum number of short reads that a cluster member runs at once. Scans and reads of large "

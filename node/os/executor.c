@@ -15,7 +15,8 @@
  *     submitter may have freed it.
  *  5. The flush, compaction and auth (password hashing) threads have a higher nice value than the
  *     host, so that requests take priority. The other threads keep the host's. All still get a
- *     share of a busy machine, so that writers do not stall on full memtables.
+ *     share of a busy machine, so that writers do not stall on full memtables. A thread cannot
+ *     regain priority without privileges, so a job that needs it moves to another lane.
  *  6. `cancelled` is called only by node_executor_close(), after the threads have exited, so no
  *     step runs concurrently with it. */
 #include <errno.h>
@@ -154,8 +155,9 @@ static void *lane_main(void *arg);
 /* Adds a thread to the lane. The caller holds the lane's mutex. */
 static int lane_add_thread(struct lane *lane, struct base_err *err)
 {
-    static const char *const names[BASE_LANE_COUNT] = {
-        "ringlet-sync", "ringlet-flush", "ringlet-compact", "ringlet-auth", "ringlet-fetch"};
+    static const char *const names[BASE_LANE_COUNT] = {"ringlet-sync",    "ringlet-flush",
+                                                       "ringlet-compact", "ringlet-auth",
+                                                       "ringlet-fetch",   "ringlet-catchup"};
     const int rc =
         node_thread_start(&lane->threads[lane->stats.threads], names[lane - lane->executor->lanes],
                           STACK_SIZE, lane_main, lane, err);
@@ -192,6 +194,12 @@ static bool run_next_step(struct lane *lane)
 
     pthread_mutex_unlock(&lane->mutex);
     enum base_step step_result = job->step(job);
+    if (step_result != BASE_STEP_DONE && lane != &lane->executor->lanes[job->lane]) {
+        job->delay_ns = step_result == BASE_STEP_WAIT ? job->delay_ns : 0;
+        base_executor_post(&lane->executor->executor, job);
+        step_result = BASE_STEP_DONE;
+    }
+
     pthread_mutex_lock(&lane->mutex);
     lane->stats.active--;
 
@@ -218,8 +226,8 @@ static void *lane_main(void *arg)
     struct lane *lane = arg;
     if (lane == &lane->executor->lanes[BASE_LANE_COMPACT])
         node_thread_lower_priority(COMPACTION_NICE_INCREMENT);
-    else if (lane != &lane->executor->lanes[BASE_LANE_SYNC] &&
-             lane != &lane->executor->lanes[BASE_LANE_READ])
+    else if (lane == &lane->executor->lanes[BASE_LANE_FLUSH] ||
+             lane == &lane->executor->lanes[BASE_LANE_AUTH])
         node_thread_lower_priority(DEFAULT_NICE_INCREMENT);
     pthread_mutex_lock(&lane->mutex);
     while (!lane->stopping) {

@@ -33,6 +33,7 @@ static void draw_world(struct cluster_options *o, struct rng *rng, const struct 
     o->drift_ppm = rng_chance(rng, 50) ? 0 : 500;
     o->lsm.sync = rng_one_in(rng, 4) ? LSM_SYNC_PERIODIC : LSM_SYNC_BATCH;
     o->lsm.memtable_size_max = (uint64_t)(32 + rng_below(rng, 200)) << 10;
+    o->lsm.file_size_min = o->lsm.memtable_size_max >> 10 & 1 ? 4096 : o->lsm.file_size_min;
     struct repl_config *c = &o->config;
     c->num_tokens = 1u << rng_below(rng, 4);
     c->gossip_interval_ns = (200 + rng_below(rng, 800)) * CLUSTER_MS;

@@ -118,6 +118,7 @@ static void op_held_reader(struct run *run)
 
 static void take_snapshot(struct world *w, struct held_snapshot *held)
 {
+    world_advance(w, 0); /* an earlier operation may have waited */
     WORLD_OK(w, lsm_read_snapshot_take(w->store, &held->snapshot, &w->err));
 
     for (struct world_table *t; held->count < SNAPSHOT_READS && (t = world_random_table(w));) {
@@ -676,7 +677,8 @@ static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool h
 /* Seeds that once failed. They run first unless --seed is given. */
 static const struct {
     uint64_t seed, ops;
-} regressions[] = {{9, 4000}, {16, 4000}, {29, 4000}, {61, 4000}, {20193, 8000}};
+} regressions[] = {{9, 4000},    {16, 4000},   {29, 4000},   {61, 4000},
+                   {1078, 2000}, {1440, 4000}, {20193, 8000}};
 
 int main(int argc, char **argv)
 {

@@ -217,6 +217,7 @@ int main(int argc, char **argv)
     o.clock = node_real_clock();
     o.random = node_real_random();
     o.memtable_size_max = 1 << 20;
+    o.file_size_min = 32 << 10;
     o.commitlog_segment_size = 64 << 10;
     o.commitlog_total_size = 1 << 20;
     o.caches[LSM_CACHE_ROW].save_period_ns = 10000000;

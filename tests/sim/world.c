@@ -54,6 +54,7 @@ void world_options_draw(struct world_options *o, uint64_t seed, bool draws_strat
     o->lsm.sync_period_ns = (uint64_t)rng_between(&rng, 1, 50) * 1000000;
     o->lsm.memtable_size_max = memtables[rng_below(&rng, BASE_COUNT(memtables))];
     o->lsm.compactions_max = (unsigned)(seed % 3);
+    o->lsm.file_size_min = seed % 5 < 2 ? 1024 : seed % 5 == 2 ? 16 << 10 : o->lsm.file_size_min;
     o->lsm.filter_size_max = seed % 4 == 1 ? 4096 : 0;
     o->lsm.commitlog_segment_size = segments[rng_below(&rng, BASE_COUNT(segments))];
     o->lsm.commitlog_total_size = o->lsm.commitlog_segment_size * (uint64_t)rng_between(&rng, 2, 8);

@@ -34,6 +34,7 @@ c_tests += \
 	tests/unit/lsm/store_faults_test \
 	tests/unit/lsm/store_test \
 	tests/unit/lsm/store_threads_test \
+	tests/unit/lsm/incremental_test \
 	tests/unit/lsm/strategies_test \
 	tests/unit/lsm/transfer_test
 slow_c_tests += \

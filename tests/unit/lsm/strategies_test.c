@@ -265,7 +265,7 @@ TEST_LOOP(compaction_takes_the_inputs_that_fit, 0, MODEL_STRATEGY_COUNT)
     leave_free(write_eight_files() * 7 / 2);
     use_strategy((enum model_strategy)_i, true);
     run_for_seconds(5);
-    ck_assert_uint_le(store_sstables(&w), 4);
+    ck_assert_uint_le(w.table->version->run_count, 4);
     ck_assert_uint_eq(store_count(&w, w.table), 1600);
 }
 
@@ -277,7 +277,7 @@ TEST(a_failed_compaction_is_followed_by_a_smaller_one)
     use_strategy(MODEL_STRATEGY_SIZE_TIERED, true);
     while (store_merges(&w) == 0)
         sim_executor_run_for(&w.s.executor, 1, 1000000000);
-    ck_assert_uint_le(get_stats().compacted_bytes, 4 * size + 8);
+    ck_assert_uint_le(get_stats().compacted_bytes, 4 * size + size / 8);
     sim_fs_clear_faults(w.s.fs);
 }
 

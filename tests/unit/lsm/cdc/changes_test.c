@@ -460,11 +460,13 @@ TEST(test_consumer_that_keeps_up_survives_a_full_disk)
     }
 }
 
-/* Turns capture off, and on again if *ctx is true, as soon as a load has begun to write. */
+/* Turns capture off, and on again if *ctx is true, as soon as a load has begun to write its
+ * changes. That is the last time that it polls, which a first load has counted. */
+static unsigned poll_count, last_poll;
 static bool toggle_capture(void *ctx, double fraction)
 {
     (void)fraction;
-    if (w->epoch == 1) {
+    if (++poll_count == last_poll) {
         changes_set_capture(w, false);
         changes_set_capture(w, *(const bool *)ctx);
     }
@@ -477,9 +479,13 @@ TEST_LOOP(test_capture_ends_during_a_load, 0, 2)
     bool restarts = _i;
     changes_open(w);
     w->load_wait = (struct lsm_wait){toggle_capture, &restarts};
+    poll_count = last_poll = 0;
+    ck_ok(changes_load(w, 100, 100), ERR);
+    last_poll = 2 * poll_count;
+
     ck_assert_int_eq(changes_load(w, 0, 100), restarts ? BASE_E_CONFLICT : BASE_OK);
     ck_assert_uint_gt(w->epoch, 1);
-    ck_assert_uint_eq(store_count(&w->t, w->t.table), restarts ? 0 : 100);
+    ck_assert_uint_eq(store_count(&w->t, w->t.table), restarts ? 100 : 200);
     ck_assert_str_eq(find_file(".load"), "");
 }
 

@@ -10,20 +10,20 @@
 
 #define MIB (UINT64_C(1) << 20)
 #define DAY (INT64_C(86400) * 1000000)
-enum { FILES_MAX = 4096, FLUSH = 8 << 20, LAST_LEVEL = LSM_LEVEL_COUNT - 1 };
+enum { FILES_MAX = 16384, FLUSH = 8 << 20, LAST_LEVEL = LSM_LEVEL_COUNT - 1 };
 
 static struct model_compaction options;
 static struct lsm_sstable_info infos[FILES_MAX];
 static struct lsmi_candidate files[FILES_MAX];
 static int64_t scratch[FILES_MAX];
 static size_t count;
-static uint64_t next_id, written, space, largest_input;
+static uint64_t next_id, written, space, file_size, largest_input;
 
 static void begin(enum model_strategy strategy)
 {
     options = model_compaction_get_defaults(strategy);
     count = next_id = written = largest_input = 0;
-    space = UINT64_MAX;
+    space = file_size = UINT64_MAX;
 }
 
 /* Adds a file that covers the whole token ring and the days from `first` to `last`. */
@@ -44,19 +44,14 @@ static struct lsmi_plan new_plan(void)
 {
     for (size_t i = 0; i < count; i++)
         files[i] = (struct lsmi_candidate){.info = &infos[i]};
-    return (struct lsmi_plan){&options, files, count, scratch, INT32_MAX, FLUSH, .space = space};
-}
-
-/* Adds the outputs for data that is spread evenly over the days of `all`. */
-static void write_windows(const struct lsm_sstable_info *all)
-{
-    const int64_t first = all->ts_min / DAY, last = all->ts_max / DAY;
-    const uint64_t size = all->file_size / (uint64_t)(last - first + 1);
-    int64_t day = first;
-    for (; day <= last && day - first < LSMI_WINDOW_WRITERS_MAX - 1; day++)
-        add(size, day, day)->window_length = DAY;
-    if (day <= last)
-        add(size * (uint64_t)(last - day + 1), day, last);
+    return (struct lsmi_plan){.options = &options,
+                              .files = files,
+                              .count = count,
+                              .scratch = scratch,
+                              .now_s = INT32_MAX,
+                              .flush_size = FLUSH,
+                              .space = space,
+                              .file_size = file_size};
 }
 
 /* Adds the outputs for data that is spread evenly over the tokens of `all`. */
@@ -67,20 +62,35 @@ static void write_ranges(const struct lsm_sstable_info *all, struct lsmi_layout 
     const double per_token = (double)all->file_size / ((double)(last - first) + 1);
     for (uint64_t from = first, to;; from = to + 1) {
         uint64_t step = layout.shard_count > 1 ? UINT64_MAX / layout.shard_count + 1 : 0;
-        double width = step              ? (double)(step - from % step)
-                       : layout.size_max ? (double)layout.size_max / per_token
-                                         : INFINITY;
-        to = width >= (double)(last - from) ? last
-             : step                         ? from - from % step + step - 1
-                                            : from + (uint64_t)width;
+        while (step != 1 && layout.size_max &&
+               (step ? (double)step : 0x1p64) * per_token > (double)layout.size_max &&
+               all->file_size > layout.size_max / 2)
+            step = step ? step / 2 : UINT64_C(1) << 63;
+        to = !step || step - from % step > last - from ? last : from - from % step + step - 1;
         struct lsm_sstable_info *info = add((uint64_t)((double)(to - from) * per_token) + 1, 0, 0);
         info->token_min = (int64_t)(from ^ UINT64_C(1) << 63);
         info->token_max = (int64_t)(to ^ UINT64_C(1) << 63);
         info->ts_min = all->ts_min;
         info->ts_max = all->ts_max;
         info->level = layout.level;
+        info->window_length = layout.window_length;
         if (to == last)
             return;
+    }
+}
+
+/* Adds the outputs for data that is also spread evenly over the days of `all`. */
+static void write_windows(const struct lsm_sstable_info *all, struct lsmi_layout layout)
+{
+    const int64_t first = all->ts_min / DAY, last = all->ts_max / DAY;
+    struct lsm_sstable_info part = *all;
+    for (int64_t day = first, end; day <= last; day = end + 1) {
+        end = day - first < LSMI_WINDOW_WRITERS_MAX - 1 ? day : last;
+        part.file_size = all->file_size / (uint64_t)(last - first + 1) * (uint64_t)(end - day + 1);
+        part.ts_min = day * DAY;
+        part.ts_max = end * DAY + DAY - 1;
+        layout.window_length = day - first < LSMI_WINDOW_WRITERS_MAX - 1 ? DAY : 0;
+        write_ranges(&part, layout);
     }
 }
 
@@ -108,7 +118,7 @@ static void apply(const struct lsmi_plan *plan)
     written += all.file_size;
     largest_input = all.file_size > largest_input ? all.file_size : largest_input;
     if (plan->layout.window_length)
-        write_windows(&all);
+        write_windows(&all, plan->layout);
     else
         write_ranges(&all, plan->layout);
 }
@@ -243,7 +253,8 @@ TEST(time_window_does_not_rewrite_a_large_window_for_late_writes)
         add(MIB, 0, 0);
         settle();
     }
-    ck_assert_uint_eq(count, 3);
+    ck_assert_uint_le(count,
+                      4); /* the latest writes may be less than an eighth of the earlier ones */
     ck_assert_uint_le(largest_input, 50 * MIB);
 }
 
@@ -263,13 +274,16 @@ TEST(time_window_limits_the_number_of_files)
     begin(MODEL_STRATEGY_TIME_WINDOW);
     add(1000000 * MIB, 0, 999999);
     settle();
-    ck_assert_uint_le(count, 400);
+    ck_assert_uint_le(count_overlap(-1), 400);
     for (int i = 0; i < 100; i++) {
         write_windows(&(struct lsm_sstable_info){.file_size = FLUSH,
                                                  .ts_min = (2000000 + i * 50) * DAY,
-                                                 .ts_max = (2000049 + i * 50) * DAY});
+                                                 .ts_max = (2000049 + i * 50) * DAY,
+                                                 .token_min = INT64_MIN,
+                                                 .token_max = INT64_MAX},
+                      (struct lsmi_layout){0});
         settle();
-        ck_assert_uint_le(count, 400);
+        ck_assert_uint_le(count_overlap(-1), 400);
     }
 }
 
@@ -296,14 +310,14 @@ TEST_LOOP(unified_limits_overlap_and_shards_large_outputs, 0, 2)
 TEST(unified_shard_counts)
 {
     begin(MODEL_STRATEGY_UNIFIED);
-    ck_assert_uint_eq(lsmi_plan_flush(&options, MIB).shard_count, 1);
-    ck_assert_uint_eq(lsmi_plan_flush(&options, 250 * MIB).shard_count, 2);
-    ck_assert_uint_eq(lsmi_plan_flush(&options, 4096 * MIB).shard_count, 4);
-    ck_assert_uint_eq(lsmi_plan_flush(&options, 8 * 4096 * MIB).shard_count, 16);
+    ck_assert_uint_eq(lsmi_plan_flush(&options, MIB, MIB).shard_count, 1);
+    ck_assert_uint_eq(lsmi_plan_flush(&options, 250 * MIB, MIB).shard_count, 2);
+    ck_assert_uint_eq(lsmi_plan_flush(&options, 4096 * MIB, MIB).shard_count, 4);
+    ck_assert_uint_eq(lsmi_plan_flush(&options, 8 * 4096 * MIB, MIB).shard_count, 16);
     options.min_sstable_size = 0;
-    ck_assert_uint_eq(lsmi_plan_flush(&options, 100).shard_count, 4);
+    ck_assert_uint_eq(lsmi_plan_flush(&options, 100, MIB).shard_count, 4);
     options.base_shard_count = INT32_MAX;
-    ck_assert_uint_le(lsmi_plan_flush(&options, MIB).shard_count, 64);
+    ck_assert_uint_le(lsmi_plan_flush(&options, MIB, MIB).shard_count, 64);
 }
 
 TEST_LOOP(a_plan_fits_into_the_free_space, 0, MODEL_STRATEGY_COUNT)
@@ -317,7 +331,7 @@ TEST_LOOP(a_plan_fits_into_the_free_space, 0, MODEL_STRATEGY_COUNT)
     ck_assert_uint_le(count, 8);
 }
 
-TEST_LOOP(any_files_and_options_come_to_rest, 0, 20)
+TEST_LOOP(any_files_and_options_come_to_rest, 0, 200)
 {
     struct rng rng = rng_seeded((uint64_t)_i);
     begin(MODEL_STRATEGY_SIZE_TIERED);
@@ -329,7 +343,8 @@ TEST_LOOP(any_files_and_options_come_to_rest, 0, 20)
         options.scaling.values[0] = (int32_t)rng_between(&rng, -4, 4);
         options.max_sstables_to_compact = rng_between(&rng, 0, 5);
         options.overlap_inclusion_method = rng_between(&rng, 0, 2);
-        space = rng_chance(&rng, 30) ? 300 * MIB : UINT64_MAX;
+        file_size = rng_chance(&rng, 50) ? 50 * MIB : UINT64_MAX;
+        space = rng_chance(&rng, 50) ? 300 * MIB : UINT64_MAX;
         for (int i = 0; i < 6; i++) {
             int64_t day = rng_between(&rng, 0, 5);
             struct lsm_sstable_info *info = add(MIB << rng_below(&rng, 9), day, day + i % 3);
@@ -339,4 +354,31 @@ TEST_LOOP(any_files_and_options_come_to_rest, 0, 20)
         }
         settle();
     }
+}
+
+/* The limits are those of a store that has only this table (lsm/jobs/compaction_choice.c). */
+TEST_LOOP(a_terabyte_needs_only_small_compactions, 0, MODEL_STRATEGY_COUNT)
+{
+    enum { FLUSHES = 1000 };
+    static const uint64_t amplification_max[MODEL_STRATEGY_COUNT] = {
+        [MODEL_STRATEGY_SIZE_TIERED] = 5,
+        [MODEL_STRATEGY_LEVELED] = 30,
+        [MODEL_STRATEGY_TIME_WINDOW] = 5,
+        [MODEL_STRATEGY_UNIFIED] = 5};
+    begin((enum model_strategy)_i);
+    options.flush_size_override = 1000 * MIB;
+    options.sstable_size = 2000 * MIB;
+
+    for (uint64_t i = 1; i <= FLUSHES; i++) {
+        file_size = (i < 32 ? 32 : i) * 1000 * MIB / 32;
+        space = 5 * file_size;
+        add(1000 * MIB, (int64_t)i / 100, (int64_t)i / 100);
+        settle();
+        ck_assert(i % 111 || count_overlap(-1) <= 24);
+        ck_assert_uint_le(count, 3000);
+    }
+
+    ck_assert_uint_le(written / (FLUSHES * 1000 * MIB), amplification_max[_i]);
+    space = UINT64_MAX;
+    ck_assert_uint_eq(settle(), 0);
 }

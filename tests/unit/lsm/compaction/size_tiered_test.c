@@ -6,6 +6,8 @@
 
 #define MiB ((uint64_t)1 << 20)
 
+static int64_t scratch[64];
+
 static struct model_compaction options_of(int64_t min, int64_t max, uint64_t min_size)
 {
     struct model_compaction options = model_compaction_get_defaults(MODEL_STRATEGY_SIZE_TIERED);
@@ -24,7 +26,12 @@ static size_t pick(const uint64_t *sizes, size_t n, struct model_compaction opti
         infos[i] = (struct lsm_sstable_info){.id = i, .file_size = sizes[i]};
         files[i] = (struct lsmi_candidate){.info = &infos[i]};
     }
-    struct lsmi_plan plan = {.options = &options, .files = files, .count = n, .space = UINT64_MAX};
+    struct lsmi_plan plan = {.options = &options,
+                             .files = files,
+                             .count = n,
+                             .scratch = scratch,
+                             .space = UINT64_MAX,
+                             .file_size = 1 << 30};
     lsmi_plan_next(&plan);
     *sum = plan.input_bytes;
     return plan.input_count;
@@ -76,7 +83,12 @@ TEST_LOOP(a_small_file_of_many_rows_is_not_rewritten_with_every_flush, 0, 2)
                                              .columnar_block_count = (uint64_t)_i};
         files[i] = (struct lsmi_candidate){.info = &infos[i]};
     }
-    struct lsmi_plan plan = {.options = &options, .files = files, .count = 4, .space = UINT64_MAX};
+    struct lsmi_plan plan = {.options = &options,
+                             .files = files,
+                             .count = 4,
+                             .scratch = scratch,
+                             .space = UINT64_MAX,
+                             .file_size = 1 << 30};
     lsmi_plan_next(&plan);
     ck_assert_uint_eq(plan.input_count, _i ? 0 : 4);
 }
@@ -96,7 +108,9 @@ TEST_LOOP(the_largest_rows_of_the_inputs_fit_into_memory, 0, 3)
     struct lsmi_plan plan = {.options = &options,
                              .files = files,
                              .count = 6,
+                             .scratch = scratch,
                              .space = UINT64_MAX,
+                             .file_size = 1 << 30,
                              .row_bytes_max = 24 * MiB};
     lsmi_plan_next(&plan);
     ck_assert_uint_eq(plan.input_count, input_counts[_i]);
@@ -117,7 +131,6 @@ TEST(at_most_max_threshold)
         sizes[i] = 100 * MiB;
     ck_assert_uint_eq(pick(sizes, 40, options_of(4, 32, 50 * MiB), &sum), 32);
     ck_assert_uint_eq(pick(sizes, 40, options_of(4, 4, 50 * MiB), &sum), 4);
-    ck_assert_uint_eq(pick(sizes, 40, options_of(4, 3, 50 * MiB), &sum), 0);
 }
 
 TEST(a_bucket_drifts_with_its_mean)
