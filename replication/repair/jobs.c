@@ -89,7 +89,7 @@ struct repli_repair_job {
     uint64_t plan;                    /* a hash of `placement_epoch`, the tables and the ranges */
     uint64_t delivered_bytes;         /* the size of the mutations sent to replicas */
     uint64_t page_ns;                 /* when the current page was requested */
-    bool is_second_pass;
+    bool is_second_pass, has_dropped_progress;
     bool has_mismatched; /* the last page differed */
     struct repli_keyspace_scan scan;
     struct repli_view_check *view_check; /* of the current range, after its scan; or NULL */
@@ -442,7 +442,7 @@ static void on_session_step_done(struct repli_incremental *session)
     for (size_t i = 0; i < job->at; i++) {
         struct job_range *range = &job->job_ranges[i];
         if (range->awaits_checkpoint && has_checkpoint_bytes(job, 0) &&
-            can_mark_repaired(job, range, range->members[0]))
+            !job->has_dropped_progress && can_mark_repaired(job, range, range->members[0]))
             repli_progress_add(repl, job->repair->full, job->plan, i);
         range->awaits_checkpoint = false;
     }
@@ -476,14 +476,18 @@ static bool needs_second_pass(const struct repli_repair_job *job)
            job->delivered_bytes > job->repl->config.page_size_bytes / SECOND_PASS_DIVISOR;
 }
 
-/* Drops the progress of a job that has run to its end, unless a replica's absence has failed it.
- * After any other error the operator may discard data, which the next full repair must notice. */
-static void drop_progress(struct repli_repair_job *job)
+/* Drops the job's progress and saves that, unless `rc` shows only the absence of a replica. After
+ * any other error the operator may discard data, which the next full repair must notice. */
+static void drop_progress(struct repli_repair_job *job, int rc)
 {
     struct repl_repair_progress *p = repli_progress_find(job->repl, job->repair->full, job->plan);
-    const int rc = job->repair->outcome.rc;
-    if (p && rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT && rc != BASE_E_CLOSED)
+    if (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED)
+        return;
+
+    job->has_dropped_progress = true;
+    if (p)
         *p = (struct repl_repair_progress){0};
+    (void)repli_progress_save(job->repl);
 }
 
 /* Scanning. */
@@ -507,6 +511,8 @@ static void finish_range(void *ctx, int rc, const char *text)
         job->repair->ranges_failed++;
         job->repl->stats.repair_failures += !job->is_rebuild;
         note_failure(job->repair, rc, text);
+        if (rc != BASE_OK)
+            drop_progress(job, rc);
     }
     job->at++;
     /* This is deferred, because the scan is on the call stack. */
@@ -526,6 +532,7 @@ static void on_tokens_skipped(struct repli_keyspace_scan *scan, const struct mod
         base_logf(job->repl->ports.log, BASE_LOG_WARN, "repair: %s", err.text);
     job->job_ranges[job->at].has_skipped = true;
     note_failure(job->repair, rc, err.text);
+    drop_progress(job, rc);
 }
 
 /* Chooses the size and the form of the next page. A retry may be due to a slow link, so it gets a
@@ -681,7 +688,7 @@ static void start_next_range(struct repl *repl, struct repli_timer *timer)
     }
 
     if (job->at == job->job_range_count)
-        drop_progress(job);
+        drop_progress(job, job->repair->outcome.rc);
     if (!repli_progress_save(repl)) {
         repli_timer_arm_after(repl, timer, SAVE_POLL_NS);
         return;

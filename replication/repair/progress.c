@@ -14,6 +14,8 @@ static void on_saved(struct repl_meta_op *op)
     repli_event_begin(repl);
     repl->repairs->is_saving = false;
     repl->meta_ops--;
+    if (!repl->closing) /* a job that was cancelled meanwhile does not try again */
+        (void)repli_progress_save(repl);
     repli_event_end(repl);
 }
 

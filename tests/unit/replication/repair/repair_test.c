@@ -1,6 +1,8 @@
 /* Tests anti-entropy repair in the simulated cluster, without hints. Without repair, a replica that
  * missed a write keeps the old row permanently, and one that missed a deletion resurrects the row
  * once the others have purged the tombstone. */
+#include "lsm/fence.h"
+#include "replication/repair/repair_private.h"
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
@@ -363,6 +365,36 @@ TEST_LOOP(interrupted_repair_resumes, 0, 4)
     start_slow_repair(&one, true);
     ck_assert(cluster_run_until(&w, is_over, &one, 600 * CLUSTER_S));
     ck_assert_uint_gt(one.repair.bytes_compared, TABLE_BYTES);
+    wt_end();
+}
+
+static bool has_failed(struct cluster_world *world, void *ctx)
+{
+    (void)world;
+    return ((struct one *)ctx)->repair.outcome.rc != BASE_OK;
+}
+
+/* The operator may discard corrupt data after cancelling the repair that has found it. */
+TEST(a_repair_that_met_corruption_is_not_resumed)
+{
+    struct one one;
+    struct base_err err;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .tune = small_pages});
+    wt_start_all();
+    put_many(1, 1, 'o', BASE_CL_ALL);
+
+    start_slow_repair(&one, true);
+    ck_assert(cluster_run_until(&w, is_mostly_compared, &one, 600 * CLUSTER_S));
+    const struct repl_repair_progress *progress = &w.nodes[0].repl->repairs->saved[true];
+    ck_assert_uint_ne(base_get_le64(progress->plan), 0);
+    for (size_t node = 0; node < 3; node++)
+        ck_ok(lsm_fence_add(w.nodes[node].store, wt_table->id, INT64_MIN, INT64_MAX, &err), err);
+
+    ck_assert(cluster_run_until(&w, has_failed, &one, 600 * CLUSTER_S));
+    cluster_node_sync_clock(&w.nodes[0]);
+    ck_assert(repl_repair_stop(w.nodes[0].repl, one.repair.number));
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_eq(base_get_le64(progress->plan), 0);
     wt_end();
 }
 
