@@ -7,6 +7,7 @@
  * - It spreads the voters over data centres and racks, including those that were added later. */
 #include "base/clock.h"
 #include "base/log.h"
+#include "model/schema/tombstone_gc.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
 
@@ -62,21 +63,32 @@ static bool lacks_local_quorum(const struct repl *repl, const struct ring_set *s
 }
 
 /* Returns how long a joining node may be down. Its removal discards all that it has streamed, so a
- * large one gets time for a reboot, unless the clients' writes fail in the meantime. */
+ * large one gets time for a reboot, unless the clients' writes fail in the meantime. It must not
+ * miss a deletion whose tombstone is purged without a repair, because it would keep the row. */
 static uint64_t get_grace_period_ns(const struct repl *repl, struct base_uuid host_id)
 {
     const struct ring_state *ring = repl->ring;
     if (blocks_all_writes(ring, host_id))
         return BLOCKING_DEAD_NS;
 
+    uint64_t wait_ns = repli_gossip_get(repl, host_id).load_bytes * JOINING_DEAD_NS_PER_BYTE;
     for (size_t k = 0; k < repl->schema->keyspace_count; k++) {
-        const struct base_slice name = repl->schema->keyspaces[k].name;
+        const struct model_keyspace *keyspace = &repl->schema->keyspaces[k];
+        const struct base_slice name = keyspace->name;
         const struct ring_moves *moves = ring_find_keyspace_moves(ring, name);
         for (size_t i = 0; moves && !model_keyspace_is_diagnostic(name) && i < moves->count; i++)
             if (lacks_local_quorum(repl, &moves->moves[i].to))
                 return JOINING_DEAD_NS;
+
+        for (size_t i = 0;
+             moves && !model_keyspace_is_diagnostic(name) && i < keyspace->table_count; i++) {
+            const struct model_table_options *options = &keyspace->tables[i]->options;
+            const uint64_t half_grace_ns = (uint64_t)model_gc_get_grace_s(options) * 500000000;
+            if (model_gc_get_repair_limit_s(options, 0) == INT64_MAX && half_grace_ns < wait_ns)
+                wait_ns = half_grace_ns;
+        }
     }
-    return JOINING_DEAD_NS + repli_gossip_get(repl, host_id).load_bytes * JOINING_DEAD_NS_PER_BYTE;
+    return JOINING_DEAD_NS + wait_ns;
 }
 
 /* Proposes the removal of the first dead joining node once it has been down for long enough. */

@@ -665,7 +665,8 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
         return;
     }
 
-    *w = (struct repli_local_write){.op.is_repair = true, .group = c->repair, .contact = c};
+    *w = (struct repli_local_write){
+        .op.is_repair = !f->copies, .op.is_streamed = f->copies, .group = c->repair, .contact = c};
     base_buf_init(&c->repair, c->repair.len_max);
     repli_store_write(repl, &w->op, &w->group, c->repair_count, REPL_DURABLE_LOG,
                       on_local_repair_done);

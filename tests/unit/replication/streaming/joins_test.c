@@ -313,10 +313,15 @@ TEST_LOOP(an_interrupted_stream_resumes, 0, 2 * OPERATION_COUNT)
         ck_assert_uint_lt(run_operation(how, bytes * (5 + how) / 8), bytes + bytes / 4);
 }
 
-/* With two replicas, writes at QUORUM fail while the joining node is down. */
-TEST_LOOP(a_large_joining_node_has_time_to_reboot, 2, 4)
+/* With two replicas, writes at QUORUM fail while the joining node is down. If tombstones are purged
+ * at once, it would keep the rows that were deleted meanwhile. */
+TEST_LOOP(a_large_joining_node_has_time_to_reboot, 2, 5)
 {
-    begin(&(struct wt_options){.nodes = 4, .rf = (unsigned)_i, .tune = alone}, 200);
+    begin(&(struct wt_options){.nodes = 4,
+                               .rf = _i == 2 ? 2 : 3,
+                               .tombstone_gc = _i == 4 ? "immediate" : NULL,
+                               .tune = alone},
+          200);
     w.options.lost_verb = REPL_VERB_PAXOS_RECORDS;
     w.nodes[3].outside = false;
     wt_start(3);
@@ -324,7 +329,7 @@ TEST_LOOP(a_large_joining_node_has_time_to_reboot, 2, 4)
     cluster_run(&w, 20 * CLUSTER_S);
 
     cluster_node_kill(&w.nodes[3], true);
-    ck_assert_int_eq(cluster_run_until(&w, is_out, NULL, 200 * CLUSTER_S), _i == 2);
+    ck_assert_int_eq(cluster_run_until(&w, is_out, NULL, 200 * CLUSTER_S), _i != 3);
     ck_assert(cluster_run_until(&w, is_out, NULL, 200 * CLUSTER_S));
     wt_end();
 }
