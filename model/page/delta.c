@@ -13,7 +13,7 @@
 #include "model/page/page.h"
 
 #define CHUNK_BYTES 512u                  /* on average, unless the records are longer */
-#define DELTA_BYTES_MAX ((size_t)8 << 20) /* so that a large row is not copied */
+#define DELTA_BYTES_MAX ((size_t)8 << 20) /* of a delta, and of the page that it stands for */
 
 enum {
     DELTA_TAG = 0, /* the first byte of a delta, which begins no page */
@@ -83,8 +83,11 @@ void model_page_encode_delta(struct base_buf *page, struct base_slice signature)
 {
     uint8_t head[1 + MODEL_PAGE_DIGEST_LEN] = {DELTA_TAG};
     struct base_buf delta;
+    if (page->len > DELTA_BYTES_MAX)
+        return;
+
     model_page_digest(base_buf_view(page), head + 1);
-    base_buf_init(&delta, page->len < DELTA_BYTES_MAX ? page->len : DELTA_BYTES_MAX);
+    base_buf_init(&delta, page->len);
     base_buf_add(&delta, head, sizeof head);
 
     for (struct base_reader in = base_reader(base_buf_view(page)); base_reader_left(&in);) {
@@ -108,7 +111,7 @@ int model_page_apply_delta(const struct model_page_basis *basis, struct base_buf
 
     struct base_buf page;
     uint64_t number;
-    base_buf_init(&page, response->len_max);
+    base_buf_init(&page, DELTA_BYTES_MAX);
     while (base_get_varint(&in, &number) && number <= basis->count &&
            (number != LITERAL || base_get_bytes(&in, &literal)))
         base_buf_add_slice(&page, number == LITERAL ? literal : basis->chunks[number - 1].bytes);

@@ -19,7 +19,7 @@ BASE_MUST int model_page_basis_set(struct model_page_basis *basis, struct base_s
 void model_page_basis_fini(struct model_page_basis *basis);
 
 /* Replaces `page` by its delta against the basis with this untrusted signature. The page stays as
- * it is if the delta would be no shorter or exceed 8 MiB, or if memory runs out. */
+ * it is if it exceeds 8 MiB, if the delta would be no shorter, or if memory runs out. */
 void model_page_encode_delta(struct base_buf *page, struct base_slice signature);
 /* If the untrusted `response` is a delta, replaces it by the page, which the caller must still
  * validate. Fails with CORRUPT, LIMIT or NOMEM, and then leaves `response` unchanged. */

@@ -124,8 +124,10 @@ static void adapt_message_size(const struct repl *repl, struct repli_hint_pass *
     const double took_ns = (double)(repli_now(repl) - pass->step_ns + 1);
     const double timely =
         (double)pass->step_bytes * (double)repl->config.write_timeout_ns / 3 / took_ns;
-    pass->message_bytes =
-        clamp_message_size(repl, fmin((double)get_rate(repl) * took_ns / 1e9, timely));
+    const double accepted =
+        pass->host->rejected_bytes ? (double)pass->host->rejected_bytes / 2 : timely;
+    pass->message_bytes = clamp_message_size(
+        repl, fmin((double)get_rate(repl) * took_ns / 1e9, fmin(timely, accepted)));
 }
 
 /* Returns whether the host has hints and delivery is possible now. Hints for a dead member have to
@@ -180,6 +182,7 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
     if (is_complete && pass->all && nothing_new) /* any hints still counted have expired */
         repli_hint_subtract(repl, host, host->count, host->bytes);
     host->fails = pass->failed ? host->fails + 1 : 0;
+    host->rejected_bytes = is_complete ? 0 : host->rejected_bytes;
 
     base_trace(repl->ports.log, "hints: %s %.*s, %llu remaining",
                pass->failed ? "could not be delivered to" : "delivered to",
@@ -401,6 +404,8 @@ static void step_ended(struct repl *repl, struct repli_hint_pass *pass, int rc)
         pass->step_rc = rc;
     if (--pass->in_flight > 0)
         return;
+    if (pass->step_rc == BASE_E_LIMIT)
+        pass->host->rejected_bytes = pass->step_bytes;
     if (pass->step_rc != BASE_OK) {
         pass_fail(repl, pass);
         return;

@@ -31,6 +31,7 @@ struct repli_hint_host {
     bool waiting;                       /* waiting for one of the other passes to end */
     bool counting;                      /* a recount is in progress */
     bool needs_count;                   /* a corrupt SSTable has made `count` unreliable */
+    uint64_t rejected_bytes;            /* of a message that was too large for the host, or 0 */
     unsigned fails;                     /* consecutive failed passes */
     struct repli_timer timer;           /* next delivery attempt */
 };

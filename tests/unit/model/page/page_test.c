@@ -464,6 +464,13 @@ TEST(delta_restores_its_page)
     ck_assert_int_eq(model_page_apply_delta(&basis, &delta), BASE_OK);
     ck_assert(base_slice_equal(base_buf_view(&delta), base_buf_view(&second)));
 
+    /* References to the first chunk cannot make a short delta expand without limit. */
+    base_buf_init(&copy, SIZE_MAX);
+    for (size_t i = 0; i < 1 << 20; i++)
+        ck_assert_int_eq(base_buf_put(&copy, &(uint8_t){i > MODEL_PAGE_DIGEST_LEN}, 1), BASE_OK);
+    ck_assert_int_eq(model_page_apply_delta(&basis, &copy), BASE_E_LIMIT);
+    base_buf_fini(&copy);
+
     model_page_basis_fini(&basis);
     base_buf_fini(&first);
     base_buf_fini(&second);
