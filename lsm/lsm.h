@@ -393,9 +393,9 @@ BASE_MUST int lsm_import_commit(struct lsm_store *store, uint64_t number, uint64
 void lsm_import_close(struct lsm_store *store, uint64_t number); /* discards uncommitted data */
 
 /* A load commits a transaction that has outgrown memory (lsm/spill/spill.h). It bypasses the commit
- * log and the memtables: each table gets one new sorted run, and one manifest edit adds them all. Call
- * the functions in this order, from one thread. After a failure the load can only be closed. The
- * functions that take `wait`, which may be NULL, return INTERRUPTED if it stops them. */
+ * log and the memtables: each table gets one new sorted run, and one manifest edit adds them all.
+ * Call the functions in this order, from one thread. After a failure the load can only be closed.
+ * The functions that take `wait`, which may be NULL, return INTERRUPTED if it stops them. */
 struct lsm_load;
 /* Opens a load of `spill`, which is borrowed and must not change until the load is closed. Like an
  * open read, the load makes lsm_close return BUSY. Returns NOTFOUND if a table is not open. */

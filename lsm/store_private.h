@@ -225,9 +225,9 @@ struct lsmi_compact {
     struct lsmi_owned *owned;
     struct lsm_sstable **inputs; /* references, sorted by id */
     size_t input_count;
-    uint64_t input_bytes;    /* total file size of the inputs */
-    uint64_t id_limit;       /* above the ids of the SSTables from which the inputs were chosen */
-    uint64_t reserved_bytes; /* its part of store->compacting_bytes */
+    uint64_t input_bytes; /* total file size of the inputs */
+    uint64_t id_limit;    /* above the ids of the SSTables from which the inputs were chosen */
+    uint64_t reserved_bytes, unwritten_bytes; /* its parts of the store's totals */
     enum lsm_task_kind kind;
     enum lsmi_extent extent;
     /* The request that the compaction serves: its lsmi_claim or 0, its options, and the size of its
@@ -465,9 +465,10 @@ struct lsm_store {
      * options.compactions_max of them may run. The lock is a leaf lock. */
     pthread_mutex_t queue_lock;
     TAILQ_HEAD(, lsmi_table_job) compaction_queue;
-    /* Under queue_lock: the inputs of the running compactions, in bytes, and the job that has
-     * waited longest for them to shrink, or NULL. */
-    uint64_t compacting_bytes;
+    /* Under queue_lock: the inputs of the running compactions in bytes, of which each counts at
+     * most with the limit for one; the part that they have yet to merge; and the job that has
+     * waited longest for these to shrink, or NULL. */
+    uint64_t reserved_bytes, unwritten_bytes;
     const struct lsmi_compact *next_compaction;
     /* The tables whose compaction is behind, and the bytes that compactions must read before
      * writers to those that are far behind may continue (lsm/jobs/maintenance.c). */
@@ -855,14 +856,20 @@ static inline uint64_t lsmi_get_usable_space(const struct lsmi_compact *c)
     return c->free_bytes - c->free_bytes / 8;
 }
 
+/* Returns the greatest size, in bytes, of the inputs of a small merge. */
+static inline uint64_t lsmi_get_small_merge_limit(const struct lsm_store *store)
+{
+    return 4 * store->options.memtable_size_max;
+}
+
 /* lsm/jobs/compaction_choice.c. */
 
-/* These return the limits, in bytes, for one SSTable and for the inputs of one compaction. They grow
- * with the store, to which the caller may be about to add `added_bytes`. */
+/* These return the limits, in bytes, for one SSTable and for the inputs of one compaction. They
+ * grow with the store, to which the caller may be about to add `added_bytes`. */
 uint64_t lsmi_get_file_size_limit(struct lsm_store *store, uint64_t added_bytes);
 uint64_t lsmi_get_compaction_size_limit(struct lsm_store *store);
-/* Marks the SSTables of the requests that start now, and unmarks those of ended ones. `c` is the job
- * for requests. Under table->lock. */
+/* Marks the SSTables of the requests that start now, and unmarks those of ended ones. `c` is the
+ * job for requests. Under table->lock. */
 void lsmi_update_requests(struct lsmi_compact *c);
 /* Chooses and claims the inputs of the job's next compaction, and describes it in `c`. There may be
  * none. Fails only with NOMEM. */
@@ -884,8 +891,9 @@ struct lsmi_due_compactions {
  * continue, or 0 if they may now. */
 uint64_t lsmi_throttle_charge(struct lsm_store *store, uint64_t bytes);
 
-/* Records by how many sorted runs the table's compaction is behind. A small lag gives all compactions
- * normal priority, and one above LSMI_LAG_SLOWS_WRITERS also slows down the table's writers. */
+/* Records by how many sorted runs the table's compaction is behind. A small lag gives all
+ * compactions normal priority, and one above LSMI_LAG_SLOWS_WRITERS also slows down the table's
+ * writers. */
 enum { LSMI_LAG_RAISES_PRIORITY = 6, LSMI_LAG_SLOWS_WRITERS = 24 };
 void lsmi_set_compaction_lag(struct lsm_table *table, unsigned lag);
 /* Delays a thread that has written `bytes` to a table with such a lag, until compaction has made

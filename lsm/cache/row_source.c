@@ -2,8 +2,8 @@
  *
  * An entry holds every item of its partition up to the key of its last item. A read is served from
  * the entry as far as that reaches. If the reader asks for more, the source merges the SSTables for
- * the rest of the command and skips the items that it has already returned. The source therefore never
- * has to predict how many rows a read needs, and knows nothing about limits and filters.
+ * the rest of the command and skips the items that it has already returned. The source therefore
+ * never has to predict how many rows a read needs, and knows nothing about limits and filters.
  *
  * Range tombstones are clipped to the slices as model/row/merge.h specifies. A slice's "near" bound
  * is the one at which reading starts, and its "far" bound the one at which it ends. */
@@ -121,7 +121,11 @@ static bool is_current(const struct lsmi_row_entry *entry, const struct lsmi_row
     size_t matched = 0;
     for (size_t i = 0; i < table->sstable_count; i++) {
         struct lsm_sstable *sst = table->sstables[i];
-        if (matched < entry->file_count && entry->files[matched] == sst->file_no)
+        size_t k = 0;
+        while (k < entry->file_count && entry->files[k] != sst->file_no)
+            k++;
+
+        if (k < entry->file_count)
             matched++;
         else if (lsmi_sst_may_contain(sst, entry->partition.pkey))
             return false;
@@ -333,7 +337,8 @@ static int make_bound_marker(struct lsmi_row_source *s, bool is_lower, struct mo
 }
 
 /* Switches to the SSTables, and sets *out to their first item that has not been returned yet. The
- * finished slices are left out, because their last marker may have the key of the next one's first. */
+ * finished slices are left out, because their last marker may have the key of the next one's
+ * first. */
 static int continue_in_sstables(struct lsmi_row_source *s, struct model_item *out,
                                 struct base_err *err)
 {

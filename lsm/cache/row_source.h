@@ -10,7 +10,8 @@ struct lsm_sstable;
 struct lsmi_row_cache;
 struct lsmi_row_source;
 
-/* All SSTables of one version of a table, and the table's use of the row cache. */
+/* The SSTables of one version of a table, or at least those whose bounds include the partition, and
+ * the table's use of the row cache. */
 struct lsmi_row_table {
     struct lsmi_row_cache *cache;
     struct lsm_sstable *const *sstables;

@@ -235,9 +235,9 @@ static void plan_next(struct lsmi_plan *plan)
     }
 }
 
-/* The output of a compaction that no other file overlaps belongs to the last level. Other outputs go
- * to the lowest level of the inputs if they cannot overlap the rest of that level, and otherwise to
- * level 0. Files that were flushed during a major compaction do not count. */
+/* The output of a compaction that no other file overlaps belongs to the last level. Other outputs
+ * go to the lowest level of the inputs if they cannot overlap the rest of that level, and otherwise
+ * to level 0. Files that were flushed during a major compaction do not count. */
 static void plan_rewrite(struct lsmi_plan *plan)
 {
     struct level levels[LSM_LEVEL_COUNT];

@@ -119,7 +119,8 @@ bool lsmi_plan_take(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t
  * and chooses inputs unless the plan has some. Returns whether it chose any. */
 bool lsmi_plan_size_tiers(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t count);
 /* Does the same for the merge of each shard of `files` in which `threshold` of them overlap, or
- * are small enough to be joined. One compaction merges at most `limit` overlapping files, where SIZE_MAX stands for a major compaction. */
+ * are small enough to be joined. One compaction merges at most `limit` overlapping files, where
+ * SIZE_MAX stands for a major compaction. */
 bool lsmi_plan_shards(struct lsmi_plan *plan, struct lsmi_candidate *files, size_t count,
                       size_t threshold, size_t limit);
 /* Returns the number of `files`, which are sorted by token, that are connected with the first by

@@ -35,8 +35,8 @@ static bool is_mixed(const struct lsm_sstable_info *info, int64_t length)
     return info->window_length != length && !lsmi_is_one_window(info->ts_min, info->ts_max, length);
 }
 
-/* Puts each file into the window of its greatest timestamp, sorts the files by window and density, and
- * returns the number of windows. */
+/* Puts each file into the window of its greatest timestamp, sorts the files by window and density,
+ * and returns the number of windows. */
 static size_t sort_into_windows(struct lsmi_plan *plan, int64_t length)
 {
     size_t count = 0;

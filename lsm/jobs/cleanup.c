@@ -185,8 +185,8 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 
 /* Discarding ranges. */
 
-/* The number of cleanups that lsm_table_discard tries. One may not suffice, because it skips corrupt
- * files. */
+/* The number of cleanups that lsm_table_discard tries. One may not suffice, because it skips
+ * corrupt files. */
 #define DISCARD_ATTEMPTS_MAX 4
 
 /* Sets *found to whether the table has data in any of these token ranges. */

@@ -45,6 +45,7 @@ struct planning {
     const struct lsmi_version *version;
     const struct lsm_table_desc *desc;
     uint64_t file_size, input_bytes_max; /* limits for one SSTable and one compaction */
+    double density_max;                  /* the job ignores the SSTables of larger runs */
     uint8_t *groups;                     /* of each SSTable; UINT8_MAX if it is corrupt */
     struct lsmi_candidate *files;
     int64_t *scratch;
@@ -63,6 +64,7 @@ static bool begin_planning(struct planning *p, struct lsm_table *table,
                            .file_size = lsmi_get_file_size_limit(table->store, 0),
                            .input_bytes_max =
                                limit < COMPACTION_BYTES_MAX ? limit : COMPACTION_BYTES_MAX,
+                           .density_max = INFINITY,
                            .groups = malloc(n),
                            .files = malloc(n * sizeof *p->files),
                            .scratch = malloc(n * sizeof *p->scratch)};
@@ -118,8 +120,11 @@ static struct lsmi_plan new_plan(const struct planning *p, unsigned group, unsig
     for (size_t i = 0; i < p->version->sstable_count; i++) {
         struct lsm_sstable *sst = p->version->sstables[i];
         if (p->groups[i] == group)
-            plan.files[plan.count++] = (struct lsmi_candidate){
-                .info = &sst->info, .sstable = sst, .is_busy = !is_available(sst, mark)};
+            plan.files[plan.count++] =
+                (struct lsmi_candidate){.info = &sst->info,
+                                        .sstable = sst,
+                                        .is_busy = !is_available(sst, mark) ||
+                                                   lsmi_get_density(&sst->info) > p->density_max};
     }
     return plan;
 }
@@ -241,10 +246,12 @@ void lsmi_update_requests(struct lsmi_compact *c)
 
 /* Returns the size of the intact SSTables that have the mark. Sets *next to the available one with
  * the oldest data, or NULL. Once that has lost its deleted rows, the tombstones in newer SSTables
- * can be purged in the same pass. */
-static uint64_t find_marked(const struct lsmi_version *version, unsigned mark,
+ * can be purged in the same pass. Those that do not fit on the disk come last. */
+static uint64_t find_marked(const struct lsmi_version *version, const struct lsmi_compact *c,
                             struct lsm_sstable **next)
 {
+    const unsigned mark = c->mark;
+    int64_t best = INT64_MAX;
     uint64_t bytes = 0;
     *next = NULL;
     for (size_t i = 0; i < version->sstable_count; i++) {
@@ -253,8 +260,12 @@ static uint64_t find_marked(const struct lsmi_version *version, unsigned mark,
             continue;
 
         bytes += sst->info.file_size;
-        if (is_available(sst, mark) && (!*next || sst->info.ts_min < (*next)->info.ts_min))
+        const int64_t rank =
+            sst->info.file_size <= lsmi_get_usable_space(c) ? sst->info.ts_min : INT64_MAX;
+        if (is_available(sst, mark) && (!*next || rank < best)) {
             *next = sst;
+            best = rank;
+        }
     }
     return bytes;
 }
@@ -280,7 +291,7 @@ static bool plan_major(struct planning *p, struct lsmi_compact *c)
 
     c->mark = LSMI_CLAIM_MAJOR;
     c->request_bytes = m->major_bytes;
-    c->remaining_bytes = find_marked(p->version, c->mark, &oldest);
+    c->remaining_bytes = find_marked(p->version, c, &oldest);
     if (c->merges_shards && has_marked_input(p->version, c->mark))
         return true; /* the outputs of that compaction belong to some shard */
 
@@ -316,7 +327,7 @@ static bool plan_rewrite(struct planning *p, struct lsmi_compact *c)
 {
     struct lsm_sstable *oldest;
     c->mark = LSMI_CLAIM_REWRITE;
-    c->remaining_bytes = find_marked(p->version, c->mark, &oldest);
+    c->remaining_bytes = find_marked(p->version, c, &oldest);
 
     pthread_mutex_lock(&p->table->lock);
     struct lsmi_request *request = c->job.request;
@@ -373,11 +384,13 @@ bool lsmi_is_compaction_needed(const struct lsmi_compact *c)
 
 /* Automatic compactions. */
 
-/* Returns an SSTable from before the store was opened that is too large for one compaction and fits
- * into `space` bytes, or NULL. Releases up to 0.7.0 wrote such files. */
+/* Returns an SSTable from before the store was opened that fits into `space` bytes, and of which
+ * two would be too large for one compaction, or NULL. Releases up to 0.7.0 wrote such files. */
 static struct lsm_sstable *find_oversized(const struct planning *p, uint64_t space)
 {
-    const uint64_t limit = lsmi_get_compaction_size_limit(p->table->store);
+    const uint64_t own =
+        FILES_PER_COMPACTION * lsmi_get_file_size(&p->desc->compaction, p->file_size);
+    const uint64_t limit = (own > p->input_bytes_max ? own : p->input_bytes_max) / 2;
     for (size_t i = 0; i < p->version->sstable_count; i++) {
         struct lsm_sstable *sst = p->version->sstables[i];
         if (sst->info.id < p->table->store->first_new_id && p->groups[i] != UINT8_MAX &&
@@ -396,13 +409,17 @@ static void plan_automatic(struct planning *p, struct lsmi_compact *c,
     struct lsmi_table_job *requests = &p->table->compactions[LSMI_FOR_REQUESTS].job;
     c->kind = LSM_TASK_COMPACTION;
     plan_within_space(p, c, lsmi_plan_next, 0);
-    if (p->plan.input_count > 0)
+    if (p->plan.input_count > 0 && p->plan.input_bytes <= p->input_bytes_max)
         return;
 
-    if (!tombstones) {
-        plan_single(p, find_oversized(p, lsmi_get_usable_space(c)), 0);
-    } else if (c->shadowed != MODEL_OVERLAPPING_NONE &&
-               p->desc->compaction.unchecked_tombstone_compaction) {
+    struct lsm_sstable *oversized = find_oversized(p, lsmi_get_usable_space(c));
+    if (oversized)
+        plan_single(p, oversized, 0);
+    if (p->plan.input_count > 0 || !tombstones)
+        return;
+
+    if (c->shadowed != MODEL_OVERLAPPING_NONE &&
+        p->desc->compaction.unchecked_tombstone_compaction) {
         /* With these options, the table wants the space of deleted data back at any cost. That data
          * is in other SSTables, which no strategy would choose for some small tombstones. */
         pthread_mutex_lock(&p->table->lock);
@@ -421,6 +438,9 @@ static void plan_automatic(struct planning *p, struct lsmi_compact *c,
 /* Sets the first c->input_count elements of c->inputs, without references. */
 static void choose(struct planning *p, struct lsmi_compact *c)
 {
+    if (c->job.has_short_items)
+        p->density_max = (double)lsmi_get_small_merge_limit(p->table->store);
+
     c->shadowed = (enum model_overlapping)p->desc->compaction.provide_overlapping_tombstones;
     if (c == &p->table->compactions[LSMI_FOR_REQUESTS]) {
         plan_request(p, c);

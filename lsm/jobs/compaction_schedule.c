@@ -29,8 +29,6 @@
 
 /* memtable_ts_min gives up on a partition after this many rows. */
 enum { OVERLAP_ROWS_MAX = 10000 };
-/* A merge is small if its inputs are at most this many times the limit of the memtables. */
-enum { SMALL_MERGE_FACTOR = 4 };
 /* A compaction that has run out of space is repeated after this time even if none was freed,
  * because more of its data may have expired. */
 #define SPACE_RETRY_NS UINT64_C(600000000000)
@@ -189,11 +187,6 @@ static bool serves_requests(const struct lsmi_compact *c)
     return c == &c->job.table->compactions[LSMI_FOR_REQUESTS];
 }
 
-static bool is_small(struct lsm_store *store, uint64_t input_bytes)
-{
-    return input_bytes / SMALL_MERGE_FACTOR <= store->options.memtable_size_max;
-}
-
 static bool is_salvage_due(struct lsm_table *table)
 {
     struct lsmi_version *version = lsmi_version_acquire(table);
@@ -209,7 +202,7 @@ static bool must_yield_to_salvage(struct lsmi_table_job *job)
     bool yields = serves_requests(c) && is_salvage_due(job->table);
     for (size_t i = 0; i < c->input_count; i++)
         yields |= lsmi_sstable_health(c->inputs[i]) != LSMI_INTACT;
-    return yields && !c->is_salvage;
+    return yields && !c->salvage;
 }
 
 /* Returns whether all inputs are still part of the table. */
@@ -239,15 +232,24 @@ static void publish_progress(struct lsmi_compact *c, double fraction)
     pthread_mutex_unlock(&c->job.table->lock);
 }
 
+/* Sets the compaction's parts of the store's totals. The caller holds queue_lock. */
+static void set_reservation(struct lsmi_compact *c, uint64_t reserved, uint64_t unwritten)
+{
+    struct lsm_store *store = c->job.table->store;
+    store->reserved_bytes += reserved - c->reserved_bytes;
+    store->unwritten_bytes += unwritten - c->unwritten_bytes;
+    c->reserved_bytes = reserved;
+    c->unwritten_bytes = unwritten;
+}
+
 /* Ends the effect of reserve_space() or wait_for_space(). */
 static void release_space(struct lsmi_compact *c)
 {
     struct lsm_store *store = c->job.table->store;
     pthread_mutex_lock(&store->queue_lock);
-    store->compacting_bytes -= c->reserved_bytes;
+    set_reservation(c, 0, 0);
     store->next_compaction = store->next_compaction == c ? NULL : store->next_compaction;
     pthread_mutex_unlock(&store->queue_lock);
-    c->reserved_bytes = 0;
 }
 
 /* Closes the merge and its output, and gives up their disk space. Keeps the inputs. */
@@ -334,13 +336,14 @@ static bool reserve_space(struct lsmi_compact *c)
     const uint64_t one = lsmi_get_compaction_size_limit(store), all = one + 2 * one / 5;
 
     pthread_mutex_lock(&store->queue_lock);
-    const uint64_t used = store->compacting_bytes;
-    const bool fits = used == 0 || (used + c->input_bytes <= lsmi_get_usable_space(c) &&
-                                    (used < one ? used : one) + c->input_bytes <= all);
+    const uint64_t counted = c->input_bytes < one ? c->input_bytes : one;
+    const bool fits = store->reserved_bytes == 0 ||
+                      (store->unwritten_bytes + c->input_bytes <= lsmi_get_usable_space(c) &&
+                       store->reserved_bytes + counted <= all);
     const bool may_start =
         c->is_salvage || (fits && (!store->next_compaction || c->job.has_short_items));
-    c->reserved_bytes = may_start ? c->input_bytes : 0;
-    store->compacting_bytes += c->reserved_bytes;
+    if (may_start)
+        set_reservation(c, counted, c->input_bytes);
     pthread_mutex_unlock(&store->queue_lock);
     return may_start;
 }
@@ -467,7 +470,7 @@ static void update_lag(struct lsm_table *table, uint64_t merge_count)
     bool is_behind = merge_count > 0, is_failing = false;
     for (size_t i = LSMI_FOR_REQUESTS + 1; i < LSMI_COMPACTION_JOBS; i++) {
         const struct lsmi_compact *c = &table->compactions[i];
-        is_behind |= c->task.sstables && is_small(table->store, c->task.total);
+        is_behind |= c->task.sstables && c->task.total <= lsmi_get_small_merge_limit(table->store);
         is_failing |= c->job.failing || c->job.stopped;
     }
 
@@ -576,11 +579,13 @@ static int compact_pick(struct lsmi_table_job *job, struct base_err *err)
             return BASE_OK;
         c->space = (struct lsmi_space_limit){0};
 
-        /* The marks of a request may have held up other work. Otherwise only the lag changes. */
-        schedule_jobs(table, serves_requests(c) ? LSMI_FOR_SMALL_MERGES : LSMI_COMPACTION_JOBS);
+        /* The marks of a request may have held up other work, and the job for small merges ignores
+         * the rest. After the other jobs, only the lag changes. */
+        const size_t index = (size_t)(c - table->compactions);
+        schedule_jobs(table, index <= LSMI_FOR_SMALL_MERGES ? index + 1 : LSMI_COMPACTION_JOBS);
     } else if (c->drops_unread) {
         return begin_drop(c, err);
-    } else if (job->has_short_items && !is_small(table->store, c->input_bytes)) {
+    } else if (job->has_short_items && c->input_bytes > lsmi_get_small_merge_limit(table->store)) {
         compact_reset(job);
         schedule_jobs(table, LSMI_FOR_SMALL_MERGES + 1);
     } else if (!lsmi_is_compaction_needed(c)) {
@@ -638,11 +643,14 @@ static int compact_copy(struct lsmi_table_job *job, struct base_err *err)
     }
     BASE_TRY(rc);
 
-    publish_progress(c, lsmi_compaction_get_progress(c->compaction));
-    if (done) {
-        release_space(c); /* a commit that fails must not hold up other compactions */
+    const double progress = lsmi_compaction_get_progress(c->compaction);
+    publish_progress(c, progress);
+    pthread_mutex_lock(&job->table->store->queue_lock);
+    set_reservation(c, c->reserved_bytes, (uint64_t)((1 - progress) * (double)c->input_bytes));
+    pthread_mutex_unlock(&job->table->store->queue_lock);
+
+    if (done)
         job->phase = LSMI_COMMIT;
-    }
     return BASE_OK;
 }
 
@@ -793,6 +801,8 @@ static int compact_commit(struct lsmi_table_job *job, struct base_err *err)
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(c->output, &count);
     int rc = BASE_OK;
 
+    if (job->retry_ns) /* a commit that keeps failing must not hold up other compactions */
+        release_space(c);
     if (c->salvage && atomic_load(&c->inputs[0]->keep))
         BASE_TRY(lsmi_set_aside_corrupt(table, c->inputs[0], err));
 

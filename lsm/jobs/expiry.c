@@ -101,12 +101,14 @@ bool lsmi_is_expired(const struct lsm_sstable *sst, int64_t gc_before_s)
 static int64_t find_overlap_ts(const struct survey *s, const struct lsm_sstable *sst)
 {
     int64_t ts_min = INT64_MAX;
-    for (size_t i = 0; i < s->version->sstable_count; i++) {
-        const struct lsm_sstable *other = s->version->sstables[i];
-        if (other != sst && other->info.token_min <= sst->info.token_max &&
-            other->info.token_max >= sst->info.token_min && !lsmi_is_expired(other, s->gc_before_s))
-            ts_min = min_i64(ts_min, lsmi_sstable_health(other) == LSMI_INTACT ? other->info.ts_min
-                                                                               : INT64_MIN);
+    for (size_t run = 0; run < s->version->run_count; run++) {
+        const struct lsmi_run_file *at = lsmi_version_seek(s->version, run, sst->info.token_min);
+        for (; at < s->version->runs[run + 1] && at->token_min <= sst->info.token_max; at++)
+            if (at->sst != sst && at->token_max >= sst->info.token_min &&
+                !lsmi_is_expired(at->sst, s->gc_before_s))
+                ts_min = min_i64(ts_min, lsmi_sstable_health(at->sst) == LSMI_INTACT
+                                             ? at->sst->info.ts_min
+                                             : INT64_MIN);
     }
     return ts_min;
 }

@@ -1,6 +1,7 @@
 /* Operators' requests to a table's compaction jobs: major compactions, rewrites of single SSTables,
- * stopping, the switch for automatic compaction and the rate limit (lsm/lsm.h). This file also slows
- * down writers when compaction is behind. The jobs themselves are in lsm/jobs/compaction_schedule.c. */
+ * stopping, the switch for automatic compaction and the rate limit (lsm/lsm.h). This file also
+ * slows down writers when compaction is behind. The jobs themselves are in
+ * lsm/jobs/compaction_schedule.c. */
 #include "lsm/store_private.h"
 
 #include "base/clock.h"

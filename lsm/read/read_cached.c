@@ -49,11 +49,31 @@ static struct lsmi_version *acquire_version(struct lsm_table *table, uint32_t *c
     return version;
 }
 
+/* Returns the row cache's view of the version for one partition. `near` receives the SSTables at
+ * its token, unless there are too many runs. */
+static struct lsmi_row_table get_row_table(struct lsm_store *store,
+                                           const struct lsmi_version *version, uint32_t cached_rows,
+                                           struct base_slice pkey,
+                                           struct lsm_sstable *near[LSMI_NEAR_SSTABLES_MAX])
+{
+    struct lsmi_row_table table = {store->caches.rows, version->sstables, version->sstable_count,
+                                   cached_rows};
+    if (!pkey.len || version->run_count > LSMI_NEAR_SSTABLES_MAX)
+        return table;
+
+    table.sstables = near;
+    table.sstable_count = 0;
+    for (size_t i = 0; i < version->run_count; i++)
+        if ((near[table.sstable_count] = lsmi_version_find(version, i, model_token_get(pkey.data))))
+            table.sstable_count++;
+    return table;
+}
+
 /* An incremental repair reads only some of the SSTables, so it cannot use their cached merge. */
 bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd)
 {
-    const struct lsmi_row_table table = {s->store->caches.rows, s->version->sstables,
-                                         s->version->sstable_count, s->cached_rows};
+    const struct lsmi_row_table table =
+        get_row_table(s->store, s->version, s->cached_rows, cmd->pkey, s->near);
     struct model_source *source;
     if (!cmd->pkey.len || cmd->unrepaired_s ||
         !lsmi_row_source_open(&s->row_source, &table, cmd, &source))
@@ -67,8 +87,8 @@ bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd)
 static bool is_row_cached(struct lsm_store *store, const struct lsmi_version *version,
                           uint32_t cached_rows, const struct model_read *cmd)
 {
-    const struct lsmi_row_table table = {store->caches.rows, version->sstables,
-                                         version->sstable_count, cached_rows};
+    struct lsm_sstable *near[LSMI_NEAR_SSTABLES_MAX];
+    const struct lsmi_row_table table = get_row_table(store, version, cached_rows, cmd->pkey, near);
     for (size_t i = 0; i < version->run_count; i++) {
         struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(cmd->pkey.data));
         if (sst && !atomic_load_explicit(&sst->filter, memory_order_acquire))

@@ -19,6 +19,8 @@ struct lsmi_repair_state;
 struct lsmi_row_source;
 struct lsmi_version;
 
+enum { LSMI_NEAR_SSTABLES_MAX = 32 };
+
 struct lsmi_index_read; /* read_by_index.c */
 
 #define LSMI_SEQ_PRESENT UINT64_MAX
@@ -78,6 +80,7 @@ struct lsmi_read {
     size_t file_cap;
     uint32_t cached_rows;               /* the table's caching.rows_per_partition */
     struct lsmi_row_source *row_source; /* storage for a source over the row cache, or NULL */
+    struct lsm_sstable *near[LSMI_NEAR_SSTABLES_MAX]; /* those that `row_source` may read */
 };
 
 /* Appends a source over the row cache to s->sources, if that can replace the sources of all

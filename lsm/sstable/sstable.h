@@ -73,8 +73,8 @@ struct lsm_sstable_info { /* see "Metadata" in docs/formats/sstable.md */
     int compressor;
     uint32_t level;
     int64_t window_length; /* not 0 if the file was written for one time window of this length */
-    /* If not 0, the file is a result of a major compaction of the SSTables with lower ids than this.
-     * That compaction is complete once none of them remains. */
+    /* If not 0, the file is a result of a major compaction of the SSTables with lower ids than
+     * this. That compaction is complete once none of them remains. */
     uint64_t major_id;
     struct lsm_expiry_stats expiry;
 };

@@ -15,6 +15,7 @@
 
 #include "base/health/degraded.h"
 #include "base/log.h"
+#include "base/scoped.h"
 #include "config.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
@@ -826,9 +827,11 @@ static struct repl_ports make_repl_ports(struct node_cluster *cluster)
 
 static int open_repl(struct node_cluster *cluster, struct base_err *err)
 {
+    BASE_SCOPED(struct repl_initial, initial, 1, err);
+    memset(initial, 0, sizeof *initial);
+
     struct node *node = cluster->node;
     struct repl_config config;
-    struct repl_initial initial = {0};
     struct base_arena arena;
     struct base_buf acceptor, votes, streamed;
     struct base_slice *list = NULL;
@@ -841,19 +844,19 @@ static int open_repl(struct node_cluster *cluster, struct base_err *err)
     int rc = nodei_seeds_list(node, &arena, &list, &config.seed_count, err);
     config.seeds = list;
     if (rc == BASE_OK)
-        rc = load_initial_state(node, &initial, &acceptor, &votes, &streamed, err);
+        rc = load_initial_state(node, initial, &acceptor, &votes, &streamed, err);
 
     const struct repl_ports ports = make_repl_ports(cluster);
     if (rc == BASE_OK && !node->coordinator_only)
-        nodei_update_owned_ranges(node->store, &node->identity.host_id, initial.schema,
-                                  initial.ring, node->log);
+        nodei_update_owned_ranges(node->store, &node->identity.host_id, initial->schema,
+                                  initial->ring, node->log);
     if (rc == BASE_OK)
-        rc = repl_open(&config, &ports, &initial, &cluster->repl, err);
+        rc = repl_open(&config, &ports, initial, &cluster->repl, err);
     if (rc == BASE_OK && !node->coordinator_only)
         rc = nodei_seeds_open(cluster, list, config.seed_count, err);
 
-    model_schema_release(initial.schema);
-    ring_state_release(initial.ring);
+    model_schema_release(initial->schema);
+    ring_state_release(initial->ring);
     base_buf_fini(&acceptor);
     base_buf_fini(&votes);
     base_buf_fini(&streamed);

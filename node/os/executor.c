@@ -251,6 +251,7 @@ int node_executor_start_for_store(struct base_executor *e, struct base_err *err)
 {
     BASE_TRY(node_executor_start(e, BASE_LANE_SYNC, err));
     BASE_TRY(node_executor_start(e, BASE_LANE_FLUSH, err));
+    BASE_TRY(node_executor_start(e, BASE_LANE_CATCH_UP, err));
     return node_executor_start(e, BASE_LANE_COMPACT, err);
 }
 
@@ -271,7 +272,10 @@ static void enqueue_job(struct lane *lane, struct base_job *job)
     schedule_job(lane, job);
     lane->stats.pending++;
     pthread_cond_signal(&lane->work);
-    lane_grow(lane);
+
+    /* A thread inherits the priority of its creator, so this lane grows from its own threads. */
+    if (lane != &lane->executor->lanes[BASE_LANE_CATCH_UP] || !lane->stats.threads)
+        lane_grow(lane);
 }
 
 static void executor_post(struct base_executor *e, struct base_job *job)

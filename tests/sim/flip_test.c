@@ -37,7 +37,7 @@ static void options_make(struct world_options *o, uint64_t seed)
 {
     world_options_draw(o, seed, true);
     o->table_count = 2;
-    o->lsm.memtable_size_max = 4 << 20;
+    o->lsm.memtable_size_max = o->lsm.file_size_min = 4 << 20;
     o->lsm.commitlog_segment_size = 16 << 10;
     o->lsm.commitlog_total_size = 1 << 20;
     o->lsm.block_size = 512;

@@ -315,3 +315,21 @@ TEST(compaction_that_is_behind_gets_priority_and_then_slows_writers)
     ck_assert(w.table->maintenance.lag == 0 && w.s.store->lagging_tables == 0);
     base_buf_fini(&group);
 }
+
+/* The oldest file, from an older release, is larger than the free space. */
+TEST(a_file_that_does_not_fit_does_not_hold_up_a_cleanup)
+{
+    static const struct lsm_token_range owned = {INT64_MIN, 0};
+    w.s.options.file_size_min = 1 << 30;
+    disable_compaction();
+    restart(false);
+    write_file(0, ROWS, 1, value);
+    write_file(ROWS, ROWS + 100, 2, value);
+
+    const size_t count = store_count(&w, w.table);
+    sim_fs_set_capacity(w.s.fs, sim_fs_used_bytes(w.s.fs) + get_stats().disk_bytes / 8);
+    lsm_table_set_owned_ranges(w.table, &owned, 1);
+    ck_assert_int_eq(lsm_cleanup(w.s.store, w.table, NULL, NULL), BASE_E_NOSPACE);
+    ck_assert_uint_lt(store_count(&w, w.table), count);
+    sim_fs_set_capacity(w.s.fs, UINT64_MAX);
+}

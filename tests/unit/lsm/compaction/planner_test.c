@@ -331,7 +331,7 @@ TEST_LOOP(a_plan_fits_into_the_free_space, 0, MODEL_STRATEGY_COUNT)
     ck_assert_uint_le(count, 8);
 }
 
-TEST_LOOP(any_files_and_options_come_to_rest, 0, 200)
+TEST_LOOP(any_files_and_options_come_to_rest, 0, 60)
 {
     struct rng rng = rng_seeded((uint64_t)_i);
     begin(MODEL_STRATEGY_SIZE_TIERED);

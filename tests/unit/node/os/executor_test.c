@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -282,5 +283,44 @@ TEST(parallel_calls_overlap_and_run_once)
             if (calls.counts[i] != (i < round % 65))
                 ck_abort_msg("call %zu of round %zu ran %d times", i, round, calls.counts[i]);
     }
+    node_executor_close(executor);
+}
+
+static atomic_int catch_up_steps, catch_up_nice_max = -100;
+
+/* Moves to the lane for catching up, where it waits until a second job runs beside it. */
+static enum base_step catch_up_step(struct base_job *job)
+{
+    if (job->lane == BASE_LANE_COMPACT) {
+        job->lane = BASE_LANE_CATCH_UP;
+        return BASE_STEP_AGAIN;
+    }
+
+    if (getpriority(PRIO_PROCESS, 0) > catch_up_nice_max)
+        catch_up_nice_max = getpriority(PRIO_PROCESS, 0);
+    catch_up_steps++;
+    sleep_ms(1);
+
+    struct node_lane_stats stats;
+    node_executor_get_stats(executor, BASE_LANE_CATCH_UP, &stats);
+    return stats.threads < 2 || catch_up_steps < 100 ? BASE_STEP_AGAIN : BASE_STEP_DONE;
+}
+
+TEST(jobs_that_catch_up_have_the_priority_of_the_host)
+{
+    struct counting_job jobs[] = {counting(BASE_LANE_COMPACT, 1), counting(BASE_LANE_COMPACT, 1)};
+    struct node_lane_stats stats = {0};
+    ck_ok(node_executor_start_for_store(executor, &err), err);
+    node_executor_set_threads_max(executor, BASE_LANE_CATCH_UP, 2);
+    for (size_t i = 0; i < 2; i++) {
+        jobs[i].job.step = catch_up_step;
+        base_executor_post(executor, &jobs[i].job);
+    }
+
+    while (stats.completed < 2) {
+        base_executor_wait(executor, 1000000);
+        node_executor_get_stats(executor, BASE_LANE_CATCH_UP, &stats);
+    }
+    ck_assert_int_eq(catch_up_nice_max, getpriority(PRIO_PROCESS, 0));
     node_executor_close(executor);
 }
