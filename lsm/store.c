@@ -85,6 +85,7 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
         .block_size = desc->block_size ? desc->block_size : store->options.block_size,
         .columnar = store->options.columnar,
         .outlines = true,
+        .streams = true, /* one large sync would stall the reads of clients */
         .bloom_fp_chance = desc->bloom_fp_chance,
         .written_s = base_clock_wall_s(store->options.clock),
         .size_watch = store->options.size_watch,

@@ -113,14 +113,6 @@ static struct lsmi_import *get_import(struct lsm_store *store, uint64_t number,
 
 /* Files. */
 
-static struct lsmi_sst_params make_params(struct lsm_table *table,
-                                          const struct lsm_table_desc *desc, char *path)
-{
-    struct lsmi_sst_params params = lsmi_sstable_params(table, desc, path);
-    params.streams = true;
-    return params;
-}
-
 /* Writes the marker that was held back, if there is one and it has an effect. */
 static int write_marker(struct lsmi_import *import, struct base_err *err)
 {
@@ -172,7 +164,6 @@ static int begin_output(struct lsmi_import *import, struct lsmi_layout layout, s
     config.layout = layout;
     config.partition_count = OUTPUT_PARTITIONS_MAX;
     config.index_memory_max /= 2; /* several imports run at once */
-    config.make_params = make_params;
     return lsmi_output_open(&config, &import->output, err);
 }
 
@@ -573,7 +564,6 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
 
     config.layout.size_max =
         lsmi_get_file_size(&desc->desc.compaction, lsmi_get_file_size_limit(load->store, size));
-    config.make_params = make_params;
     discard_load_files(load, t);
 
     int rc = lsmi_output_open(&config, &t->output, err);
