@@ -5,7 +5,8 @@
  * completes on the other replicas. When it returns, it reports its old value to the next proposer.
  * That proposer discards the value only if another replica in its majority has the record of the
  * later round; otherwise it would complete the obsolete value. A new replica therefore needs these
- * records as well as the rows. replication/streaming/range_streamer.c requests them, and
+ * records as well as the rows. They also tell an interrupted coordinator whether it may repeat its
+ * transaction (resolution.c). replication/streaming/range_streamer.c requests them, and
  * docs/formats/messages.md describes the format. */
 #include <stdlib.h>
 

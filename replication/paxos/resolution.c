@@ -82,14 +82,15 @@ static bool has_promised_no_resolver(const struct repli_vote *vote)
  * A part is also missing if another node has completed the transaction and the acceptors have
  * pruned it. That node would have had the part chosen again in every partition. One partition
  * therefore rules it out, if since our ACCEPT a majority has promised nothing to a resolver, or has
- * accepted no later ballot. That majority is certain to overlap with the other node's only if the
- * replicas have changed at most once.
+ * accepted no later ballot. New replicas copy the ballots of completed rounds (handover.c), but no
+ * promises, which therefore count only if the replicas have changed at most once.
  *
  * An abort record is no proof. A node that starts to resolve the transaction after it was completed
  * finds no part, and proposes abort records too. */
 static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 {
-    if (repl->ring->placement_epoch > t->proposed_epoch + 1 || may_miss_local_resolver(t))
+    const bool do_promises_count = repl->ring->placement_epoch <= t->proposed_epoch + 1;
+    if (may_miss_local_resolver(t))
         return false;
 
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
@@ -97,7 +98,8 @@ static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
         uint64_t done;
         (void)repli_round_find_accepted(r, &done);
         if ((r->found <= part->proposed_ballot && done < part->proposed_ballot) ||
-            repli_round_is_met(repl, r, &r->serial, has_promised_no_resolver))
+            (do_promises_count &&
+             repli_round_is_met(repl, r, &r->serial, has_promised_no_resolver)))
             return true;
     }
     return false;

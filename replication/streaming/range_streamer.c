@@ -531,10 +531,10 @@ static bool has_records_of(const struct repl *repl, const struct repli_copy *cop
     return contains_id(&copy->records.finished, host_id) || repli_is_self(repl, host_id);
 }
 
-/* Returns whether the Paxos records fetched so far are sufficient. A previous replica that is down
- * and remains a replica may still hold an accepted value that a later round has superseded. This
- * node needs the record of that later round to recognize the value as outdated. The records are
- * sufficient if they include those of the replica that this node replaces or, for each such absent
+/* Returns whether the Paxos records fetched so far are sufficient. Every new quorum must have the
+ * record of a completed round, both to recognize the older values that an absent replica may still
+ * hold, and to show a coordinator that another node has completed its transaction. The records are
+ * sufficient if they include those of the replica that this node replaces or, for each absent
  * replica, those of a majority of its data centre (of all replicas, under SimpleStrategy). */
 static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
                                const struct ring_move *move)
@@ -550,7 +550,7 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     for (uint16_t i = 0; placement && i < move->from.count; i++) {
         const uint16_t absent = move->from.members[i];
         unsigned all = 0, read = 0;
-        if (has_records_of(repl, copy, absent) || !ring_set_has(&move->to, absent))
+        if (has_records_of(repl, copy, absent))
             continue;
         for (uint16_t k = 0; k < move->from.count; k++) {
             const uint16_t member = move->from.members[k];

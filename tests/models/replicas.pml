@@ -7,8 +7,8 @@
  * without a successor, as by removenode, a replacement or each step of a recovery. A removed node
  * keeps answering requests that were planned earlier. ROLLBACKS nodes forget what they had.
  *
- * With PAXOS, the write is a value that replicas accept, and write only in a later round. A quorum
- * in which a replica still holds it after that round must also have the round's record.
+ * With PAXOS, the write is a value that replicas accept, and write only in a later round. Every
+ * quorum must then have the record of that round, on which is_resolution_conclusive() relies.
  *
  * With LATE, a rollback is detected at any later time, and no copy is announced before that. The
  * code ensures this only if the node is being decommissioned (repli_paxos_handle_records()).
@@ -266,7 +266,7 @@ inline end_step()
     ready = READ_SET;
     trusted = READ_LOST;
     assert(!is_owed || !IS_QUORUM(~(rows | accepted), ready, trusted, rolled_back));
-    assert(!is_record_owed || !(accepted & ready) || !IS_QUORUM(~records, ready, trusted, rolled_back))
+    assert(!is_record_owed || !IS_QUORUM(~records, ready, trusted, rolled_back))
 }
 
 active proctype range()

@@ -10,10 +10,12 @@
 #include "base/consistency.h"
 #include "model/row/read.h"
 #include "model/row/transaction.h"
+#include "model/schema/change.h"
 #include "model/type/key.h"
 #include "replication/core/verbs.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
+#include "ring/members.h"
 #include "tests/lib/bank.h"
 #include "tests/lib/ck.h"
 #include "tests/lib/rng.h"
@@ -329,6 +331,77 @@ TEST_LOOP(restarts_leave_no_outcome_unknown, 0, 24)
     init_job(&j, bank_make_audit());
     ck_assert_int_eq(run(&j, 0, 0), BASE_OK);
     ck_assert_int_eq(j.model.values[2].gain, -40);
+    wt_end();
+}
+
+static bool has_no_moves(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return repl_ring(world->nodes[1].repl)->moves_count == 0;
+}
+
+/* Moves all replicas of the keyspace into one data centre. */
+static void move_replicas(const char *dc)
+{
+    const struct model_option options[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
+        {base_slice_str(dc), BASE_SLICE_LIT("3")}};
+    const struct model_keyspace keyspace = {.name = wt_table->keyspace,
+                                            .replication = {options, BASE_COUNT(options)},
+                                            .durable_writes = true};
+    wt_change(1, &(struct model_change){.kind = MODEL_CHANGE_KEYSPACE_ALTER,
+                                        .keyspace = keyspace.name,
+                                        .keyspace_new = &keyspace});
+    ck_assert(cluster_run_until(&w, has_no_moves, NULL, 120 * CLUSTER_S));
+}
+
+static void wait_longer(struct cluster_options *o)
+{
+    o->delay_min_ns = o->delay_max_ns = CLUSTER_MS;
+    o->config.conditional_timeout_ns = 20 * CLUSTER_S;
+}
+
+static size_t prompt_replicas;
+
+/* Delays the coordinator's next messages by seconds, except to the first `prompt_replicas`. */
+static int decide_and_delay(struct model_transaction *spec, struct base_err *err)
+{
+    for (size_t i = prompt_replicas; i < 6; i++)
+        cluster_link(&w, BASE_CONTAINER(spec, struct job, spec)->node, i)->slow = 5000;
+    spec->decide = decide;
+    return decide(spec, err);
+}
+
+/* All replicas change while ACCEPT is in transit. If it had reached none of them (_i is 0), the
+ * coordinator must repeat the transaction. If one of them has completed it, it must not. */
+TEST_LOOP(interrupted_transaction_outlasts_its_replicas, 0, 2)
+{
+    enum { COORDINATOR = 6 };
+    static struct job j, audit;
+    wt_init(&(struct wt_options){
+        .nodes = 6, .coordinator_only_count = 1, .dcs = 2, .rf = 3, .tune = wait_longer});
+    wt_start_all();
+    move_replicas("dc1");
+    open_accounts(0);
+
+    prompt_replicas = (size_t)_i;
+    init_job(&j, bank_make_transfer(2, 3, 40));
+    begin(&j, COORDINATOR);
+    j.spec.decide = decide_and_delay;
+    cluster_run(&w, 2 * CLUSTER_S);
+    for (size_t i = 0; i < COORDINATOR; i++)
+        cluster_link(&w, COORDINATOR, i)->slow = 0;
+
+    move_replicas("dc2");
+    ck_assert(!j.done);
+    ck_assert(cluster_run_until(&w, is_done, &j, 60 * CLUSTER_S));
+    ck_assert_msg(j.transaction.outcome.rc == (_i == 0 ? BASE_OK : BASE_E_UNKNOWN), "%s",
+                  j.transaction.outcome.err.text);
+    end(&j, 0);
+
+    init_job(&audit, bank_make_audit());
+    ck_assert_int_eq(run(&audit, 0, 0), BASE_OK);
+    ck_assert_int_eq(audit.model.values[2].gain, -40);
     wt_end();
 }
 
