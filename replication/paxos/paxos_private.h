@@ -609,6 +609,9 @@ bool repli_round_must_write_first(const struct repl *repl, const struct repli_ro
 /* Returns whether that write must also be durable, because the replicas span data centres. After a
  * power cut, a read at LOCAL_QUORUM would not wait for the accepted value to be written again. */
 bool repli_round_must_sync_first(const struct repli_round *round);
+/* How often that write is repeated if a replica acknowledges it and then fails before its sync.
+ * The other replicas may still meet the level. */
+#define REPLI_LEVEL_WRITE_REPEATS 2u
 /* Returns the promise with the highest accepted ballot, or NULL if there is none or that ballot is
  * known to be done. Sets *done to the highest done ballot in the promises, and updates `found`. */
 const struct repli_vote *repli_round_find_accepted(struct repli_round *round, uint64_t *done);

@@ -87,6 +87,7 @@ struct level_write {
     struct repli_sync sync; /* empty unless repli_round_must_sync_first() */
     struct repl *repl;
     struct repli_proposal *proposal; /* NULL once the proposal has ended */
+    unsigned repeats;
 };
 
 /* Sends PREPARE with a new ballot, planning again first if the plan is outdated. */
@@ -614,6 +615,11 @@ static void on_level_write_synced(struct repl *repl, struct repli_sync *sync, in
     struct level_write *w = BASE_CONTAINER(sync, struct level_write, sync);
     const struct repl_write *write = &w->write;
     struct repli_proposal *p = w->proposal;
+    if (p && rc != BASE_OK && w->repeats++ < REPLI_LEVEL_WRITE_REPEATS) {
+        repli_write_start_committed(repl, &w->write, sync);
+        return;
+    }
+
     if (p) {
         p->level_write = NULL;
         p->write->outcome.required = write->outcome.required;

@@ -208,6 +208,7 @@ struct commit_write {
     struct base_buf group;
     struct repli_txn *of; /* its rounds list the acceptors to notify */
     bool responds;        /* the client waits for this write */
+    unsigned repeats;
 };
 
 static void release_transaction(struct repl *repl, struct repli_txn *t)
@@ -266,7 +267,10 @@ static void on_majority_written(struct repl_write *write)
 static void on_level_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
     struct commit_write *h = BASE_CONTAINER(sync, struct commit_write, sync);
-    (void)repl;
+    if (rc != BASE_OK && h->repeats++ < REPLI_LEVEL_WRITE_REPEATS) {
+        repli_write_start_committed(repl, &h->write, sync);
+        return;
+    }
 
     respond_committed(h->of, h->write.outcome.rc == BASE_OK && rc == BASE_OK);
     free_commit_write(h);

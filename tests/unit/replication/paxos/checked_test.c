@@ -500,6 +500,37 @@ TEST(local_serial_completes_a_stranded_single_partition)
     wt_end();
 }
 
+static void report_broken_connections(struct cluster_options *o)
+{
+    o->refused_percent = 100;
+}
+
+/* A replica acknowledges the write of a transaction or a conditional insert, and dies before its
+ * sync. Five of the six replicas remain, so the client must not get an error. */
+TEST_LOOP(replica_dies_before_its_sync, 0, 10)
+{
+    struct wt_write insert;
+    const bool is_transaction = _i % 2;
+    start_cluster(
+        (struct wt_options){.nodes = 6, .dcs = 2, .rf = 3, .tune = report_broken_connections});
+    wt_init_if_not_exists(&insert, 0, 9, "new");
+    insert.write.spec.consistency = BASE_CL_QUORUM;
+
+    if (is_transaction)
+        begin(make(jobs, 0, 5, 1, 1));
+    else
+        wt_begin(&insert, 0);
+    step_until_sent(REPL_VERB_SYNC, 1);
+    cluster_node_kill(&w.nodes[1 + _i / 2], false);
+
+    if (is_transaction)
+        finish_ok(jobs);
+    else
+        ck_assert_msg(wt_finish(&insert) == BASE_OK, "%s", wt_outcome.err.text);
+    wt_write_fini(&insert);
+    wt_end();
+}
+
 TEST_GROUP(.name = "seeds", .timeout_s = 600);
 
 static uint64_t seeded;
