@@ -864,10 +864,12 @@ static inline uint64_t lsmi_get_small_merge_limit(const struct lsm_store *store)
 
 /* lsm/jobs/compaction_choice.c. */
 
-/* These return the limits, in bytes, for one SSTable and for the inputs of one compaction. They
- * grow with the store, to which the caller may be about to add `added_bytes`. */
-uint64_t lsmi_get_file_size_limit(struct lsm_store *store, uint64_t added_bytes);
-uint64_t lsmi_get_compaction_size_limit(struct lsm_store *store);
+/* Returns the limit, in bytes, for one SSTable of the table. It grows with the store, to which the
+ * caller may be about to add `added_bytes`, and for a table with a vector index with the disk. */
+uint64_t lsmi_get_file_size_limit(const struct lsm_store *store, const struct lsm_table_desc *desc,
+                                  uint64_t added_bytes);
+/* Returns the limit, in bytes, for the inputs of a compaction of a table without a vector index. */
+uint64_t lsmi_get_compaction_size_limit(const struct lsm_store *store);
 /* Marks the SSTables of the requests that start now, and unmarks those of ended ones. `c` is the
  * job for requests. Under table->lock. */
 void lsmi_update_requests(struct lsmi_compact *c);

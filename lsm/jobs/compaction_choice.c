@@ -15,8 +15,10 @@
  *     space. If none fits, the smallest is tried anyway, because its output may be much smaller
  *     than its inputs. A compaction that runs out of space is followed by a smaller one. */
 #include "base/clock.h"
+#include "base/fs.h"
 #include "lsm/sstable/format.h"
 #include "lsm/store_private.h"
+#include "model/row/index_terms.h"
 
 enum {
     FILES_PER_STORE = 32, /* the store's size divided by that of its largest files */
@@ -25,16 +27,42 @@ enum {
     FILES_PER_COMPACTION = 5,
 };
 #define COMPACTION_BYTES_MAX (UINT64_C(16) << 30) /* limits the work that an interruption loses */
+#define VECTOR_FILE_SIZE_MAX (UINT64_C(1) << 30)
 
-uint64_t lsmi_get_file_size_limit(struct lsm_store *store, uint64_t added_bytes)
+static uint64_t get_store_share(const struct lsm_store *store, uint64_t added_bytes)
 {
     const uint64_t share = (store->sstable_bytes + added_bytes) / FILES_PER_STORE;
     return share > store->options.file_size_min ? share : store->options.file_size_min;
 }
 
-uint64_t lsmi_get_compaction_size_limit(struct lsm_store *store)
+static bool has_vector_index(const struct model_indexer *indexer)
 {
-    return FILES_PER_COMPACTION * lsmi_get_file_size_limit(store, 0);
+    for (size_t i = 0; indexer && i < model_indexer_count(indexer); i++)
+        if (model_indexer_get_vector(indexer, i))
+            return true;
+    return false;
+}
+
+uint64_t lsmi_get_file_size_limit(const struct lsm_store *store, const struct lsm_table_desc *desc,
+                                  uint64_t added_bytes)
+{
+    const uint64_t share = get_store_share(store, added_bytes);
+    struct base_fs *fs = store->options.fs;
+    if (!has_vector_index(desc->indexer) || !fs->ops->get_free_space)
+        return share;
+
+    /* A vector search probes every file, so the table gets those of a store that has filled four
+     * fifths of the disk. */
+    const uint64_t free_bytes = fs->ops->get_free_space(fs, store->dir);
+    const uint64_t full =
+        (store->sstable_bytes / FILES_PER_STORE + free_bytes / FILES_PER_STORE) / 5 * 4;
+    const uint64_t wanted = full < VECTOR_FILE_SIZE_MAX ? full : VECTOR_FILE_SIZE_MAX;
+    return wanted > share ? wanted : share;
+}
+
+uint64_t lsmi_get_compaction_size_limit(const struct lsm_store *store)
+{
+    return FILES_PER_COMPACTION * get_store_share(store, 0);
 }
 
 /* Planning. */
@@ -57,11 +85,12 @@ static bool begin_planning(struct planning *p, struct lsm_table *table,
                            const struct lsmi_version *version, const struct lsmi_desc *desc)
 {
     const size_t n = version->sstable_count + 1;
-    const uint64_t limit = lsmi_get_compaction_size_limit(table->store);
+    const uint64_t file_size = lsmi_get_file_size_limit(table->store, &desc->desc, 0),
+                   limit = FILES_PER_COMPACTION * file_size;
     *p = (struct planning){.table = table,
                            .version = version,
                            .desc = &desc->desc,
-                           .file_size = lsmi_get_file_size_limit(table->store, 0),
+                           .file_size = file_size,
                            .input_bytes_max =
                                limit < COMPACTION_BYTES_MAX ? limit : COMPACTION_BYTES_MAX,
                            .density_max = INFINITY,

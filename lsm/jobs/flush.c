@@ -244,7 +244,7 @@ static int open_output(struct lsm_table *table, uint64_t partitions, struct base
     const uint64_t from = atomic_load(&f->memtable->log_from);
     struct lsmi_output_config config = lsmi_output_config_init(table, desc);
     config.layout = lsmi_plan_flush(&desc->compaction, lsmi_memtable_size(f->memtable),
-                                    lsmi_get_file_size_limit(table->store, 0));
+                                    lsmi_get_file_size_limit(table->store, desc, 0));
     if (f->version->run_count >= WINDOW_SPLIT_RUNS_MAX)
         config.window_writers_max = 1;
     config.partition_count = partitions;

@@ -215,8 +215,8 @@ static int import_partition(struct lsmi_import *import, struct model_partition p
     if (!import->output || continues || import->in.partition_count >= OUTPUT_PARTITIONS_MAX) {
         /* The rows are merged, so those of a leveled table belong in its last level. */
         const struct model_compaction *options = &import->desc->desc.compaction;
-        struct lsmi_layout layout =
-            lsmi_plan_flush(options, 0, lsmi_get_file_size_limit(import->table->store, 0));
+        struct lsmi_layout layout = lsmi_plan_flush(
+            options, 0, lsmi_get_file_size_limit(import->table->store, &import->desc->desc, 0));
         if (options->strategy == MODEL_STRATEGY_LEVELED) {
             layout.level = LSM_LEVEL_COUNT - 1;
             if ((uint64_t)options->sstable_size < layout.size_max)
@@ -562,8 +562,8 @@ static int write_load_table(struct lsm_load *load, struct load_table *t,
             config.partition_count += runs[i].sstable->info.partition_count;
     }
 
-    config.layout.size_max =
-        lsmi_get_file_size(&desc->desc.compaction, lsmi_get_file_size_limit(load->store, size));
+    config.layout.size_max = lsmi_get_file_size(
+        &desc->desc.compaction, lsmi_get_file_size_limit(load->store, &desc->desc, size));
     discard_load_files(load, t);
 
     int rc = lsmi_output_open(&config, &t->output, err);

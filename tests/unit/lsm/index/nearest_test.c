@@ -280,6 +280,31 @@ TEST_LOOP(test_large_file_is_indexed_in_segments, 0, 2)
     close_world(&w);
 }
 
+/* A search probes every file, so a table with a vector index is divided only on a small disk. */
+TEST(test_files_are_as_large_as_the_disk_allows)
+{
+    struct world w;
+    struct ix_world *ix = &w.ix;
+    struct lsm_table_stats stats;
+    open_world(&w, 3, IX_V);
+    ix_store_close(ix);
+    ix->s.options.file_size_min = 1024;
+    ix_store_open(ix);
+
+    repeat(&w, 2000, write_row);
+    ck_ok(lsm_flush(ix->s.store, ix->place, NULL, &ix->s.err), ix->s.err);
+    ck_ok(lsm_compact(ix->s.store, ix->place, NULL, &ix->s.err), ix->s.err);
+    lsm_table_get_stats(ix->place, &stats);
+    ck_assert_uint_eq(stats.sstable_count, 1);
+
+    sim_fs_set_capacity(ix->s.fs, sim_fs_used_bytes(ix->s.fs) + 4 * stats.disk_bytes);
+    ck_ok(lsm_compact(ix->s.store, ix->place, NULL, &ix->s.err), ix->s.err);
+    lsm_table_get_stats(ix->place, &stats);
+    ck_assert_uint_gt(stats.sstable_count, 2);
+    repeat(&w, 30, search);
+    close_world(&w);
+}
+
 static float draw_uniform(struct world *w)
 {
     return (float)ix_below(&w->ix, 2001) / 1000 - 1;
