@@ -397,11 +397,15 @@ class Cluster:
         return self.nodes[-1]
 
     def start(self, count, *options):
-        """Starts `count` new nodes, waits until the cluster is up, and returns them."""
+        """Starts `count` new nodes, waits until the cluster is up, and returns them.
+
+        A new cluster also finishes growing system_auth, so that no move of its own races with the test."""
         nodes = [self.add(*options) for _ in range(count)]
         for node in nodes:
             node.spawn()
         self.wait_up()
+        if count > 1 and nodes == self.nodes:
+            self.wait_for_system_keyspaces()
         return nodes
 
     def running(self):
