@@ -83,14 +83,16 @@ static bool has_promised_no_resolver(const struct repli_vote *vote)
  * pruned it. That node would have had the part chosen again in every partition. One partition
  * therefore rules it out, if since our ACCEPT a majority has promised nothing to a resolver, or has
  * accepted no later ballot. New replicas copy the ballots of completed rounds (handover.c), but no
- * promises, which therefore count only if the replicas have changed at most once.
+ * promises, which therefore count only if the replicas have changed at most once. So do the
+ * ballots until all members are upgraded, because a new replica of 0.7.0 may copy too few.
  *
  * An abort record is no proof. A node that starts to resolve the transaction after it was completed
  * finds no part, and proposes abort records too. */
 static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 {
     const bool do_promises_count = repl->ring->placement_epoch <= t->proposed_epoch + 1;
-    if (may_miss_local_resolver(t))
+    if (may_miss_local_resolver(t) ||
+        (!do_promises_count && !repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS)))
         return false;
 
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
