@@ -18,6 +18,8 @@ libreplication_la_SOURCES = \
 	replication/core/features.c \
 	replication/core/fences.c \
 	replication/core/fences.h \
+	replication/core/forward.c \
+	replication/core/forward.h \
 	replication/core/internal_tables.c \
 	replication/core/leases.c \
 	replication/core/offline.h \
@@ -171,10 +173,12 @@ libreplication_la_SOURCES = \
 	replication/write/batchlog_private.h \
 	replication/write/batchlog_replay.c \
 	replication/write/coordinator.c \
+	replication/write/custody.c \
 	replication/write/deferred_mutations.c \
 	replication/write/hint_dispatch.c \
 	replication/write/hints.c \
 	replication/write/hints_private.h \
+	replication/write/lag.c \
 	replication/write/logged_batch.c \
 	replication/write/offline.c \
 	replication/write/outcome.c \

@@ -6,6 +6,7 @@
 #include "replication/cdc/cdc.h"
 #include "replication/core/core.h"
 #include "replication/core/fences.h"
+#include "replication/core/forward.h"
 #include "replication/core/pieces.h"
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
@@ -127,6 +128,10 @@ static const struct verb {
     [REPL_VERB_WRITE_BATCH] = {&repli_writes_subsystem, true},
     [REPL_VERB_REPAIR] = {&repli_writes_subsystem, true},
     [REPL_VERB_HINTED] = {&repli_writes_subsystem, true},
+    [REPL_VERB_CUSTODY] = {&repli_writes_subsystem, true},
+    [REPL_VERB_FORWARD] = {&repli_forward_subsystem, false},
+    [REPL_VERB_FORWARD_AWAIT] = {&repli_forward_subsystem, false},
+    [REPL_VERB_FORWARD_BODY] = {&repli_forward_subsystem, false},
     [REPL_VERB_WRITE_IF] = {&repli_lwt_subsystem, true},
     [REPL_VERB_COUNTER] = {&repli_counter_leader_subsystem, true},
     [REPL_VERB_READ] = {&repli_reads_subsystem, true},
@@ -390,6 +395,7 @@ static const struct repli_subsystem *const subsystems[] = {
     &repli_repairs_subsystem,
     &repli_heal_subsystem,
     &deferred_subsystem,
+    &repli_forward_subsystem,
     &repli_sync_subsystem,
     NULL,
 };
@@ -412,7 +418,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
     repl->ports = *ports;
     repl->schema = model_schema_acquire(initial->schema);
     repl->ring = ring_state_acquire(initial->ring);
-    repl->version = ring_cluster_version(repl->ring);
+    repli_summarize_ring(repl);
     repl->horizon_epoch = ring_repaired_s(repl->ring) ? repl->ring->epoch : 0;
     repl->deferred_tail = &repl->deferred;
     repl->deferred_timer.fired = deferred_timer_fired;

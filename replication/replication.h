@@ -319,6 +319,9 @@ bool repl_hints_enabled(const struct repl *repl);
 /* Deletes the hints for one host, or all hints if `host_id` is zero. The deletion is asynchronous,
  * and the hint counters show its progress. */
 void repl_hints_truncate(struct repl *repl, struct base_uuid host_id);
+/* Returns how far the data centre is behind all members together, as last gossiped. It is accurate
+ * to a few seconds. A coordinator-only node and a cluster in one data centre report no lag. */
+struct repl_lag repl_get_lag(const struct repl *repl, struct base_slice dc);
 /* Starts a graceful shutdown, as described at REPL_DRAIN_NS. */
 void repl_drain(struct repl *repl);
 /* Returns true if no client, peer or internal request is in flight. */

@@ -30,7 +30,11 @@ struct admini_member {
     unsigned version;
     struct repl_peer_info info; /* gossip state; for this node, load_bytes is the current value */
     uint64_t down_ns;           /* how long it has been down, or 0 */
-    size_t ring_index;          /* index in ring->members */
+    /* For how many seconds writes have been waiting for its data centre, and whether that has missed
+     * writes which only a repair can bring. */
+    uint64_t dc_lag_s;
+    bool dc_needs_repair;
+    size_t ring_index; /* index in ring->members */
 };
 /* A snapshot of the cluster as this node sees it, copied on the event loop's thread and read on the
  * caller's. A standalone node appears as the only member, which owns everything and has no
@@ -58,6 +62,8 @@ struct admini_snapshot {
  * after a failure. */
 BASE_MUST int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot,
                                    struct base_err *err);
+/* Returns whether the member at this index is in another data centre than its predecessor. */
+bool admini_begins_dc(const struct admini_snapshot *snapshot, size_t member);
 void admini_snapshot_close(struct admini_snapshot *snapshot); /* also accepts a zeroed snapshot */
 
 /* The context of one command invocation. The command writes the members of its result to `json`, in

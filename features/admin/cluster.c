@@ -61,6 +61,25 @@ static void copy_members(struct admini_snapshot *snapshot, const struct ring_sta
     }
 }
 
+static void copy_lags(struct admini_snapshot *snapshot, const struct repl *repl, int64_t now_s)
+{
+    struct repl_lag lag = {0};
+
+    for (size_t i = 0; i < snapshot->member_count; i++) {
+        struct admini_member *m = &snapshot->members[i];
+        if (admini_begins_dc(snapshot, i))
+            lag = repl_get_lag(repl, m->dc);
+        m->dc_lag_s = lag.behind_s && lag.behind_s < now_s ? (uint64_t)(now_s - lag.behind_s) : 0;
+        m->dc_needs_repair = lag.missed_s != 0;
+    }
+}
+
+bool admini_begins_dc(const struct admini_snapshot *snapshot, size_t member)
+{
+    return member == 0 ||
+           !base_slice_equal(snapshot->members[member].dc, snapshot->members[member - 1].dc);
+}
+
 /* Copies the cluster state into the snapshot, whose `ring` stays NULL if memory is exhausted. Runs
  * on the event loop's thread. */
 static void copy_cluster_state(void *ctx, struct repl *repl)
@@ -75,6 +94,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     copy_members(snapshot, ring, snapshot_task->self);
     for (size_t i = 0; i < ring->member_count; i++)
         repl_peer_get(repl, i, &snapshot->members[i].info);
+    copy_lags(snapshot, repl, base_clock_wall_s(snapshot_task->node->clock));
 
     snapshot->epoch = repl_epoch(repl);
     snapshot->version = repl_version(repl);
@@ -439,6 +459,27 @@ static void put_repair_blockers(struct admini_call *call)
     base_json_close_array(&call->json);
 }
 
+/* Writes how far each data centre is behind, if there are several. */
+static void put_lags(struct admini_call *call)
+{
+    const struct admini_member *members = call->cluster.members;
+    const size_t count = call->cluster.member_count;
+    if (count == 0 || base_slice_equal(members[0].dc, members[count - 1].dc))
+        return;
+
+    base_json_open_array(&call->json, "datacenters");
+    for (size_t i = 0; i < count; i++) {
+        if (!admini_begins_dc(&call->cluster, i))
+            continue;
+        base_json_open_object(&call->json, NULL);
+        admini_put_slice(call, "name", members[i].dc);
+        admini_put_u64(call, "lag_seconds", members[i].dc_lag_s);
+        admini_put_bool(call, "needs_repair", members[i].dc_needs_repair);
+        base_json_close_object(&call->json);
+    }
+    base_json_close_array(&call->json);
+}
+
 /* Writes `text` as a warning unless it is empty, and resets it. */
 static void put_warning(struct admini_call *call, struct base_slice keyspace, struct base_buf *text)
 {
@@ -496,6 +537,7 @@ int admini_status(struct admini_call *call)
     BASE_TRY(admini_read_cluster(call));
     BASE_TRY(put_members(call));
     put_repair_blockers(call);
+    put_lags(call);
     return put_warnings(call);
 }
 

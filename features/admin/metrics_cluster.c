@@ -242,6 +242,22 @@ static void put_peers(struct admini_metrics *m, const struct admini_snapshot *vi
     }
 }
 
+static void put_lags(struct admini_metrics *m, const struct admini_snapshot *view)
+{
+    char labels[LABEL_LEN_MAX];
+
+    for (unsigned is_lag = 0; is_lag < 2; is_lag++)
+        for (size_t i = 0; i < view->member_count; i++) {
+            const struct admini_member *member = &view->members[i];
+            if (!admini_begins_dc(view, i))
+                continue;
+            admini_metric_format_label(labels, sizeof labels, "dc", member->dc);
+            admini_metric_emit(
+                m, is_lag ? "ringlet_datacenter_lag_seconds" : "ringlet_datacenter_needs_repair",
+                labels, is_lag ? (double)member->dc_lag_s : member->dc_needs_repair);
+        }
+}
+
 static void put_degraded(struct admini_metrics *m, const struct admini_snapshot *view)
 {
     char labels[LABEL_LEN_MAX];
@@ -369,6 +385,7 @@ int admini_metrics_emit_cluster(struct admini_metrics *m, struct node *node)
             put_stages(m, node);
         }
         put_peers(m, view);
+        put_lags(m, view);
     }
 
     admini_snapshot_close(view);

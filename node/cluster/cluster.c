@@ -698,6 +698,8 @@ static int load_initial_state(struct node *node, struct repl_initial *initial,
     struct base_buf repairs = base_buf_fixed(initial->repairs, sizeof initial->repairs);
     BASE_TRY(
         nodei_allow_missing(cat_local_get(node->catalog, REPL_REPAIRS_KEY, &repairs, err), err));
+    struct base_buf missed = base_buf_fixed(initial->missed, sizeof initial->missed);
+    BASE_TRY(nodei_allow_missing(cat_local_get(node->catalog, REPL_MISSED_KEY, &missed, err), err));
     return nodei_allow_missing(
         cat_local_get_i64(node->catalog, REPL_CURRENT_KEY, &initial->current_s, err), err);
 }

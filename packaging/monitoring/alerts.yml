@@ -68,6 +68,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is dropping hints for a node that is down"
           description: That node will receive the missed writes during the next repair.
+      - alert: RingletDatacenterBehind
+        expr: max by (job, dc) (ringlet_datacenter_lag_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Data centre {{ $labels.dc }} is more than five minutes behind"
+          description: Hints are waiting for it. Check its nodes and the link before max_hint_window ends.
+      - alert: RingletDatacenterNeedsRepair
+        expr: max by (job, dc) (ringlet_datacenter_needs_repair) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Data centre {{ $labels.dc }} has missed writes that no hint holds"
+          description: Run ringlet repair on each of its nodes.
       - alert: RingletRepairsWait
         expr: time() - ringlet_repaired_timestamp_seconds > 8 * 86400 and ringlet_repaired_timestamp_seconds > 0
         for: 1h

@@ -21,6 +21,7 @@
 #include "replication/core/verbs.h"
 
 struct repl;
+struct ring_member;
 struct ring_placement;
 struct ring_range;
 struct ring_set;
@@ -89,10 +90,13 @@ struct repli_call {
     uint64_t id, sent_ns, timeout_ns;
     enum repl_lane lane;
     struct repli_call_pieces *pieces; /* the body that is travelling in pieces, or NULL */
-    struct repli_timer timer;         /* the timeout; fires at once if sending failed */
-    struct base_hash_entry by_id;     /* in repl->calls */
-    uint64_t observer;                /* trace observer id, or 0 */
-    int send_rc;                      /* the error from sending, which `timer` reports; else 0 */
+    /* The body and the epoch of a wrapped request, in case it must be sent again as it is. */
+    struct base_slice wrapped;
+    uint64_t epoch;
+    struct repli_timer timer;     /* the timeout; fires at once if sending failed */
+    struct base_hash_entry by_id; /* in repl->calls */
+    uint64_t observer;            /* trace observer id, or 0 */
+    int send_rc;                  /* the error from sending, which `timer` reports; else 0 */
     uint8_t verb;
     /* `pending` is set from the start of the call until it ends or is cancelled. `unanswered` is
      * set if the transport reported that no reply will come. */
@@ -111,6 +115,12 @@ struct repli_peer repli_member_peer(const struct repl *repl, size_t member);
 void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_peer to,
                       enum repl_lane lane, enum repl_verb verb, struct base_slice body,
                       uint64_t timeout_ns);
+/* Starts a call like repli_call_start() on REPL_LANE_POINT, but sends a message with the verb `as`
+ * and the body `wrapper` in place of the request (forward.h). If the reply has that verb, the
+ * request follows. call->bytes must hold `body`, and neither body may need pieces. */
+void repli_call_start_wrapped(struct repl *repl, struct repli_call *call, struct repli_peer to,
+                              enum repl_verb verb, struct base_slice body, uint64_t timeout_ns,
+                              enum repl_verb as, struct base_slice wrapper);
 /* Cancels the call without calling `done`. Has no effect if the call is not pending. */
 void repli_call_cancel(struct repl *repl, struct repli_call *call);
 /* Returns the pending call with this id, or NULL. */
@@ -313,7 +323,8 @@ struct repl {
     /* Current snapshots, always of the same epoch. */
     struct model_schema *schema;
     struct ring_state *ring;
-    unsigned version; /* ring_cluster_version() of `ring` */
+    unsigned version;     /* ring_cluster_version() of `ring` */
+    bool has_several_dcs; /* the members of `ring` are in more than one data centre */
     /* The cluster time minus the local monotonic clock, and how far the local wall clock is ahead
      * of the cluster time (replication/gossip/clock_skew.c). A coordinator-only node gets the
      * cluster time from its contact and keeps the sample in `own_clock`. A member uses `own_clock`
@@ -338,10 +349,11 @@ struct repl {
     size_t resolved_seed_count;
     /* Timers, RPCs and dispatch. */
     struct base_timer_heap timers;
-    uint64_t alarm_ns;                /* the time last passed to the alarm port */
-    struct base_hash_table calls;     /* pending calls; the hash is the id */
-    uint64_t next_id;                 /* id of the next outgoing message */
-    struct repli_transfer *transfers; /* peers' requests and replies to them, in pieces */
+    uint64_t alarm_ns;                     /* the time last passed to the alarm port */
+    struct base_hash_table calls;          /* pending calls; the hash is the id */
+    uint64_t next_id;                      /* id of the next outgoing message */
+    struct repli_transfer *transfers;      /* peers' requests and replies to them, in pieces */
+    struct base_hash_table forward_halves; /* peers' requests that are being forwarded */
     /* FIFO of peers' requests that wait until this node has caught up, for example with a later
      * epoch */
     struct repl_inbound *deferred, **deferred_tail;
@@ -452,6 +464,8 @@ static inline bool repli_is_coordinator_only(const struct repl *repl)
     return repl->config.coordinator_only;
 }
 bool repli_is_self(const struct repl *repl, struct base_uuid host_id);
+/* Returns whether the member is in another data centre than this node. */
+bool repli_is_remote(const struct repl *repl, const struct ring_member *member);
 /* Returns this node's index in the ring, or -1 if it is not a member. */
 int repli_self_index(const struct repl *repl);
 /* Returns whether a request planned at `epoch` must be planned again, because replicas have changed
@@ -472,6 +486,8 @@ struct base_slice repli_member_address(const struct repl *repl, struct base_uuid
  * replication/metadata/metadata.c and replication/metadata/coordinator_only.c call it. */
 void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring);
+/* Sets the fields of `repl` that summarize its ring. */
+void repli_summarize_ring(struct repl *repl);
 /* Clears the placement cache. */
 void repli_placements_clear(struct repl *repl);
 /* Notifies the subsystems that the node `peer_id` has reached `epoch`. */

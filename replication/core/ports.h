@@ -49,6 +49,8 @@ struct repl_inbound {
     bool overlaps_repair;        /* likewise */
     uintptr_t connection;        /* for repl_on_disconnect() */
     unsigned version;            /* the greatest message version of both nodes; 0 if unknown */
+    /* A body that replication/ has received from a relay and owns. The transport passes NULL. */
+    struct base_shared *forwarded;
 };
 struct repl_transport {
     const struct repl_transport_ops *ops;
@@ -310,6 +312,7 @@ enum repl_feature {
     REPL_FEATURE_VOTE_COUNTER, /* replication/gossip/rollback.h */
     REPL_FEATURE_LOSS_COUNTS,  /* invariant 7 of ring/moves.c, which tests the version itself */
     REPL_FEATURE_PAGE_DELTAS,  /* model/page/delta.h */
+    REPL_FEATURE_FORWARDING,   /* replication/core/forward.h, custody and the gossip of lags */
     REPL_FEATURE_TEST_ONLY,    /* for tests */
     REPL_FEATURE_COUNT,
 };
@@ -482,6 +485,15 @@ struct repl_repair_progress {
     uint8_t ranges[2032];        /* a bit for each range that is marked as repaired */
 };
 #define REPL_REPAIRS_KEY "repairs"
+/* How far one data centre is behind. Times are in seconds since 1970, and 0 stands for none. */
+struct repl_lag {
+    uint32_t dc;       /* a hash of its name */
+    uint32_t behind_s; /* when the oldest hint that waits for one of its members was stored */
+    uint32_t missed_s; /* when one of them last missed a write that only a repair can bring */
+};
+#define REPL_LAGS_MAX 6
+#define REPL_MISSED_KEY "missed"
+#define REPL_MISSED_LEN (8 * REPL_LAGS_MAX)
 /* The durable state as of the last shutdown. repl_open() acquires its own references. */
 struct repl_initial {
     struct model_schema *schema; /* the last schema applied */
@@ -492,7 +504,8 @@ struct repl_initial {
     /* when the data was last known to be current: the le64 last PUT under REPL_CURRENT_KEY, or 0 */
     int64_t current_s;
     struct repl_repair_progress
-        repairs[2]; /* the value last PUT under REPL_REPAIRS_KEY, or zeros */
+        repairs[2];                  /* the value last PUT under REPL_REPAIRS_KEY, or zeros */
+    uint8_t missed[REPL_MISSED_LEN]; /* the value last PUT under REPL_MISSED_KEY, or zeros */
 };
 #define REPL_ACCEPTOR_KEY "paxos"
 #define REPL_VOTES_KEY "vote_counters"

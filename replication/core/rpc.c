@@ -155,6 +155,15 @@ static int begin_pieces(struct repli_call *call, struct base_slice address,
     return BASE_OK;
 }
 
+/* Gives the call's next message an id of its own, so that a late reply to an earlier one is
+ * ignored. */
+static void renew_id(struct repl *repl, struct repli_call *call)
+{
+    base_hash_remove(&repl->calls, &call->by_id);
+    call->id = repl->next_id++;
+    base_hash_insert(&repl->calls, &call->by_id, call->id);
+}
+
 /* Sends the next piece of the request, or asks for the next piece of the reply. */
 static void send_piece(struct repl *repl, struct repli_call *call)
 {
@@ -170,11 +179,7 @@ static void send_piece(struct repl *repl, struct repli_call *call)
         pieces->sent += piece.bytes.len;
     }
 
-    /* Each piece has an id of its own, so that a late reply to an earlier piece is ignored. */
-    base_hash_remove(&repl->calls, &call->by_id);
-    call->id = repl->next_id++;
-    base_hash_insert(&repl->calls, &call->by_id, call->id);
-
+    renew_id(repl, call);
     const int rc = repli_piece_encode(&piece, &body);
     struct base_message message =
         new_message(repl, REPL_VERB_PIECE, call->id, base_buf_view(&body));
@@ -218,6 +223,26 @@ static void end_with_pieces(struct repl *repl, struct repli_call *call)
     pieces_free(pieces);
 }
 
+/* Sends a wrapped request as it is, within its original deadline and at the epoch of its plan. */
+static void send_unwrapped(struct repl *repl, struct repli_call *call)
+{
+    const uint64_t deadline_ns = call->sent_ns + call->timeout_ns;
+    const int member = ring_member_find(repl->ring, call->to);
+    if (member < 0 || deadline_ns <= repli_now(repl)) {
+        repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
+        return;
+    }
+
+    renew_id(repl, call);
+    struct base_message message = new_message(repl, call->verb, call->id, call->wrapped);
+    message.shared = call->bytes;
+    message.epoch = call->epoch;
+    message.entry_hash = ring_history_get_hash(repl->ring, call->epoch);
+    call->wrapped = (struct base_slice){0};
+    call->timeout_ns = deadline_ns - repli_now(repl);
+    send_for_call(repl, call, repl->ring->members[member].address, &message, BASE_OK);
+}
+
 void repli_call_on_reply(struct repl *repl, struct repli_call *call,
                          const struct base_message *reply)
 {
@@ -226,6 +251,8 @@ void repli_call_on_reply(struct repl *repl, struct repli_call *call,
     struct base_slice detail, text;
     if (reply->flags & BASE_MESSAGE_FAILED) {
         repli_call_end(repl, call, repli_failure_get(reply, &detail, &text), reply);
+    } else if (reply->verb == REPL_VERB_FORWARD_AWAIT && call->wrapped.len) {
+        send_unwrapped(repl, call);
     } else if (BASE_LIKELY(reply->verb != REPL_VERB_PIECE && !is_sending)) {
         repli_call_end(repl, call, BASE_OK, reply);
     } else if (!is_sending && !add_reply_piece(repl, call, reply)) {
@@ -239,9 +266,9 @@ void repli_call_on_reply(struct repl *repl, struct repli_call *call,
     }
 }
 
-void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_peer to,
-                      enum repl_lane lane, enum repl_verb verb, struct base_slice body,
-                      uint64_t timeout_ns)
+/* Makes the call pending, without sending anything. */
+static void link_call(struct repl *repl, struct repli_call *call, struct repli_peer to,
+                      enum repl_lane lane, enum repl_verb verb, uint64_t timeout_ns)
 {
     BASE_ASSERT(call->done && !call->pending);
     BASE_ASSERT(repl->depth > 0);
@@ -252,6 +279,7 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
     call->timeout_ns = timeout_ns;
     call->lane = lane;
     call->pieces = NULL;
+    call->wrapped = (struct base_slice){0};
     call->unanswered = false;
     call->pending = true;
     call->verb = (uint8_t)verb;
@@ -262,6 +290,25 @@ void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_p
 
     BASE_ASSERT(!repli_call_find(repl, call->id));
     base_hash_insert(&repl->calls, &call->by_id, call->id);
+}
+
+void repli_call_start_wrapped(struct repl *repl, struct repli_call *call, struct repli_peer to,
+                              enum repl_verb verb, struct base_slice body, uint64_t timeout_ns,
+                              enum repl_verb as, struct base_slice wrapper)
+{
+    link_call(repl, call, to, REPL_LANE_POINT, verb, timeout_ns);
+    call->wrapped = body;
+    call->epoch = repl_epoch(repl);
+
+    struct base_message message = new_message(repl, as, call->id, wrapper);
+    send_for_call(repl, call, to.address, &message, BASE_OK);
+}
+
+void repli_call_start(struct repl *repl, struct repli_call *call, struct repli_peer to,
+                      enum repl_lane lane, enum repl_verb verb, struct base_slice body,
+                      uint64_t timeout_ns)
+{
+    link_call(repl, call, to, lane, verb, timeout_ns);
 
     struct base_message message = new_message(repl, verb, call->id, body);
     message.shared = call->bytes;
@@ -300,11 +347,25 @@ struct repli_peer repli_member_peer(const struct repl *repl, size_t member)
 
 /* Replies. */
 
-void repli_drop(struct repl *repl, struct repl_inbound *in)
+/* Releases `in` with the reply `message`, which may borrow from the request, or without a reply if
+ * that is NULL. */
+static void release_request(struct repl *repl, struct repl_inbound *in,
+                            const struct base_message *message)
 {
     struct base_buf request = repli_pieces_detach(repl, in);
-    repl->ports.transport->ops->drop(repl->ports.transport, in);
+    struct base_shared *forwarded = in->forwarded;
+
+    if (message)
+        repl->ports.transport->ops->reply(repl->ports.transport, in, message);
+    else
+        repl->ports.transport->ops->drop(repl->ports.transport, in);
     base_buf_fini(&request);
+    base_shared_release(forwarded);
+}
+
+void repli_drop(struct repl *repl, struct repl_inbound *in)
+{
+    release_request(repl, in, NULL);
 }
 
 void repli_drop_expired(struct repl *repl, struct repl_inbound *in)
@@ -346,9 +407,7 @@ void repli_reply_as(struct repl *repl, struct repl_inbound *in, enum repl_verb v
     message.skipped_tombstones = in->skipped_tombstones;
     message.overlaps_repair = in->overlaps_repair;
     add_clock_sample(repl, in, &message);
-    struct base_buf request = repli_pieces_detach(repl, in);
-    repl->ports.transport->ops->reply(repl->ports.transport, in, &message);
-    base_buf_fini(&request);
+    release_request(repl, in, &message);
 }
 
 void repli_reply(struct repl *repl, struct repl_inbound *in, struct base_slice body)

@@ -110,6 +110,21 @@ int64_t repli_gc_before(struct repl *repl, const struct model_table *table, int6
 /* Installs new snapshots, takes over both references, and notifies the subsystems. Also records how
  * many store writes are still pending from before an ownership change or a schema with views, so
  * that streaming and view builds can wait for them. */
+void repli_summarize_ring(struct repl *repl)
+{
+    const struct ring_state *ring = repl->ring;
+
+    repl->version = ring_cluster_version(ring);
+    repl->has_several_dcs = false;
+    for (size_t i = 1; i < ring->member_count; i++)
+        repl->has_several_dcs |= !base_slice_equal(ring->members[i].dc, ring->members[0].dc);
+}
+
+bool repli_is_remote(const struct repl *repl, const struct ring_member *member)
+{
+    return repl->has_several_dcs && !base_slice_equal(member->dc, repl->config.dc);
+}
+
 void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
                              struct ring_state *ring)
 {
@@ -130,7 +145,7 @@ void repli_publish_snapshots(struct repl *repl, struct model_schema *schema,
 
     repl->schema = schema;
     repl->ring = ring;
-    repl->version = ring_cluster_version(ring);
+    repli_summarize_ring(repl);
     repli_routes_prune(repl);
 
     model_schema_release(old_schema);

@@ -65,6 +65,7 @@ const char *repli_verb_name(unsigned verb)
                                         [REPL_VERB_COUNTER] = "COUNTER_WRITE",
                                         [REPL_VERB_READ] = "READ",
                                         [REPL_VERB_HINT] = "HINT",
+                                        [REPL_VERB_CUSTODY] = "CUSTODY",
                                         [REPL_VERB_BATCH] = "BATCH_STORE",
                                         [REPL_VERB_BATCH_DONE] = "BATCH_REMOVE",
                                         [REPL_VERB_PAXOS_PREPARE] = "PAXOS_PREPARE",

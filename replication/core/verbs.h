@@ -55,6 +55,12 @@ enum repl_verb {
     REPL_VERB_CHANGES = 34, /* lists, reads, trims or adopts a table's change logs */
     /* replication/core/pieces.c */
     REPL_VERB_PIECE = 39, /* carries part of a large request, or asks for part of a large reply */
+    /* replication/core/forward.c */
+    REPL_VERB_FORWARD = 35,       /* a request, and the members that await its body → its reply */
+    REPL_VERB_FORWARD_AWAIT = 36, /* a request without its body → its reply, or empty: send it */
+    REPL_VERB_FORWARD_BODY = 37,  /* one-way: the body for a FORWARD_AWAIT */
+    /* replication/write/custody.c */
+    REPL_VERB_CUSTODY = 27, /* mutations that the receiver owes to other data centres → empty */
     /* replication/gossip/rollback.c */
     REPL_VERB_VOTE_COUNTER = 89, /* the sender's counter → the highest that it has ever sent */
     /* replication/core/sync.c */

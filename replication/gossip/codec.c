@@ -138,6 +138,28 @@ static bool get_native(struct base_reader *in, struct repl_native *native)
     return true;
 }
 
+static void put_progress(struct base_buf *body, const struct repli_gossip_progress *progress)
+{
+    base_buf_add_le32(body, progress->repaired_s);
+    base_buf_add_le32(body, progress->primary_repaired_s);
+    for (size_t i = 0; i < REPL_LAGS_MAX; i++) {
+        base_buf_add_le32(body, progress->lags[i].dc);
+        base_buf_add_le32(body, progress->lags[i].behind_s);
+        base_buf_add_le32(body, progress->lags[i].missed_s);
+    }
+}
+
+static bool get_progress(struct base_reader *in, struct repli_gossip_progress *progress)
+{
+    bool is_valid = base_get_u32le(in, &progress->repaired_s) &&
+                    base_get_u32le(in, &progress->primary_repaired_s);
+    for (struct repl_lag *lag = progress->lags; is_valid && lag < progress->lags + REPL_LAGS_MAX;
+         lag++)
+        is_valid = base_get_u32le(in, &lag->dc) && base_get_u32le(in, &lag->behind_s) &&
+                   base_get_u32le(in, &lag->missed_s);
+    return is_valid;
+}
+
 int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
                            struct repli_gossip_cursor *cursor, size_t at,
                            const struct repli_gossip_state *known)
@@ -146,10 +168,13 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
     BASE_ASSERT(state->generation > 0 && state->detail_version <= state->version);
 
     bool native = state->native.address_len > 0;
+    bool progress =
+        memcmp(&state->progress, &(struct repli_gossip_progress){0}, sizeof state->progress) != 0;
     bool detail = known->generation != state->generation || known->version < state->detail_version;
     unsigned flags = (detail ? REPLI_GOSSIP_DETAIL : 0u) |
                      (detail && native ? REPLI_GOSSIP_NATIVE : 0u) |
                      (detail && state->degraded ? REPLI_GOSSIP_DEGRADED : 0u) |
+                     (detail && progress ? REPLI_GOSSIP_PROGRESS : 0u) |
                      (state->shutdown ? REPLI_GOSSIP_SHUTDOWN : 0u);
 
     put_member_ref(gossip, body, cursor, at);
@@ -163,6 +188,8 @@ int repli_gossip_put_state(struct repli_gossip *gossip, struct base_buf *body,
     }
     if (flags & REPLI_GOSSIP_DEGRADED)
         base_buf_add_varint(body, state->degraded);
+    if (flags & REPLI_GOSSIP_PROGRESS)
+        put_progress(body, &state->progress);
     if (detail && native)
         put_native(body, &state->native);
 
@@ -181,15 +208,15 @@ int repli_gossip_put_request(struct repli_gossip *gossip, struct base_buf *body,
 bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
                             struct repli_gossip_cursor *cursor, struct repli_gossip_entry *out)
 {
+    const unsigned details = REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED | REPLI_GOSSIP_PROGRESS;
     uint8_t flags;
     size_t at;
 
     *out = (struct repli_gossip_entry){0};
     if (!get_member_ref(gossip, in, cursor, &at) || !base_get_u8(in, &flags) ||
         !get_version(in, &out->state) ||
-        (flags & ~(REPLI_GOSSIP_DETAIL | REPLI_GOSSIP_SHUTDOWN | REPLI_GOSSIP_WANTED |
-                   REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) ||
-        ((flags & (REPLI_GOSSIP_NATIVE | REPLI_GOSSIP_DEGRADED)) && !(flags & REPLI_GOSSIP_DETAIL)))
+        (flags & ~(REPLI_GOSSIP_DETAIL | REPLI_GOSSIP_SHUTDOWN | REPLI_GOSSIP_WANTED | details)) ||
+        ((flags & details) && !(flags & REPLI_GOSSIP_DETAIL)))
         return false;
 
     out->peer = at < gossip->count ? gossip->peers[at] : NULL;
@@ -210,6 +237,8 @@ bool repli_gossip_get_entry(struct repli_gossip *gossip, struct base_reader *in,
         return false;
     if ((flags & REPLI_GOSSIP_DEGRADED) &&
         (!base_get_varint(in, &degraded) || degraded > UINT32_MAX))
+        return false;
+    if ((flags & REPLI_GOSSIP_PROGRESS) && !get_progress(in, &out->state.progress))
         return false;
 
     out->state.degraded = (uint32_t)degraded;

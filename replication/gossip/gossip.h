@@ -2,13 +2,12 @@
 #ifndef REPLICATION_GOSSIP_GOSSIP_H
 #define REPLICATION_GOSSIP_GOSSIP_H
 
+#include "replication/core/ports.h"
 #include "replication/core/subsystem.h"
 
 struct base_message;
 struct repl;
 struct repli_clock_sample;
-struct repl_native;
-struct repl_peer_info;
 struct repli_liveness;
 
 /* Updates the gossiped epoch and the peer list after a new snapshot has been published. */
@@ -18,6 +17,19 @@ void repli_gossip_on_epoch(struct repl *repl);
 bool repli_gossip_is_alive(const struct repl *repl, struct base_uuid host_id);
 /* Returns the fields that come from gossip. The others are zero, as are all for an unknown host. */
 struct repl_peer_info repli_gossip_get(const struct repl *repl, struct base_uuid host_id);
+/* What a member reports about the convergence of the data centres. */
+struct repli_gossip_progress {
+    /* The starts of its last successful repairs that covered all of its ranges, and at least its
+     * primary ranges, in seconds since 1970. They are 0 if there was none since it started. */
+    uint32_t repaired_s, primary_repaired_s;
+    struct repl_lag lags[REPL_LAGS_MAX];
+};
+/* Returns a member's report, which is valid during the event. It is all zeros if there is none. */
+const struct repli_gossip_progress *repli_gossip_get_progress(const struct repl *repl,
+                                                              struct base_uuid host_id);
+/* Publishes this member's report, unless the cluster has only one data centre or a member does not
+ * support REPL_FEATURE_FORWARDING. */
+void repli_gossip_set_progress(struct repl *repl, const struct repli_gossip_progress *progress);
 /* Starts an exchange with a member at once, because it has been found at another address. */
 void repli_gossip_probe(struct repl *repl, struct base_uuid host_id);
 /* Records that a message from this host carried `epoch`. */

@@ -7,6 +7,7 @@
 
 #include "replication/core/core.h"
 #include "replication/gossip/failure_detector.h"
+#include "replication/gossip/gossip.h"
 #include "ring/members.h"
 
 /* The state that a member publishes about itself. A higher generation supersedes a lower one, and
@@ -21,6 +22,7 @@ struct repli_gossip_state {
     uint64_t epoch, load_bytes;
     uint32_t degraded; /* mask of degraded states (base/health/degraded.h) */
     struct repl_native native;
+    struct repli_gossip_progress progress;
 };
 /* What this node knows about one member. */
 struct repli_gossip_peer {
@@ -96,6 +98,7 @@ enum repli_gossip_flag {
     REPLI_GOSSIP_SHUTDOWN = 0x02,
     REPLI_GOSSIP_NATIVE = 0x08,   /* with DETAIL: the native protocol endpoint follows */
     REPLI_GOSSIP_DEGRADED = 0x10, /* with DETAIL: the mask of degraded states follows */
+    REPLI_GOSSIP_PROGRESS = 0x20, /* with DETAIL: the repairs and the lags follow */
     REPLI_GOSSIP_WANTED = 0x04,   /* requests any state newer than the given version */
 };
 /* A decoded entry of a message: a member's state or, if `wanted` is set, a request for a state

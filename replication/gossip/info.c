@@ -126,6 +126,25 @@ void repl_set_load(struct repl *repl, uint64_t bytes)
     repli_event_end(repl);
 }
 
+const struct repli_gossip_progress *repli_gossip_get_progress(const struct repl *repl,
+                                                              struct base_uuid host_id)
+{
+    static const struct repli_gossip_progress none;
+    const struct repli_gossip *gossip = repl->gossip;
+    const size_t at = gossip ? repli_gossip_find(gossip, host_id) : 0;
+    return gossip && at < gossip->count ? &repli_gossip_state_at(gossip, at)->progress : &none;
+}
+
+void repli_gossip_set_progress(struct repl *repl, const struct repli_gossip_progress *progress)
+{
+    if (!repl->has_several_dcs || !repl_has_feature(repl, REPL_FEATURE_FORWARDING) ||
+        memcmp(progress, &repl->gossip->own.progress, sizeof *progress) == 0)
+        return;
+
+    repl->gossip->own.progress = *progress;
+    repli_gossip_bump_own_version(repl);
+}
+
 void repli_gossip_refresh_degraded(struct repl *repl)
 {
     struct base_degraded report;

@@ -6,6 +6,7 @@
 #include "base/consistency.h"
 #include "model/row/read.h"
 #include "model/type/key.h"
+#include "replication/core/forward.h"
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
 #include "replication/paxos/paxos_private.h"
@@ -455,12 +456,14 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
 {
     const uint64_t now = repli_now(repl), left = r->deadline_ns > now ? r->deadline_ns - now : 1;
     struct repli_vote *self = NULL;
+    struct repli_fanout fanout;
 
     r->busy++;
     r->exceeds_limit = false;
     r->known_done = r->highest_done;
     repli_round_stop(repl, r);
 
+    repli_fanout_init(&fanout, verb, body, left);
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
         vote->state =
@@ -473,10 +476,10 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
             vote->call.done = on_peer_response;
             vote->call.extended = on_call_extended;
             vote->call.bytes = shared;
-            repli_call_start(repl, &vote->call, (struct repli_peer){m->host_id, m->address},
-                             REPL_LANE_POINT, verb, body, left);
+            repli_fanout_add(repl, &fanout, &vote->call, m);
         }
     }
+    repli_fanout_flush(repl, &fanout);
 
     if (self) /* last, because the local disk may be slower than the network */
         repli_paxos_submit_local(repl, verb, body, shared, self);

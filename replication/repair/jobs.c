@@ -26,6 +26,7 @@
 #include "replication/repair/repair_private.h"
 
 #include "base/consistency.h"
+#include "replication/gossip/gossip.h"
 #include "replication/gossip/rollback.h"
 #include "replication/read/keyspace_scan.h"
 #include "replication/repair/rebuild.h"
@@ -73,6 +74,7 @@ struct repli_repair_job {
     struct repl_repair *repair;
     struct repli_repair_job *next;
     bool is_rebuild;
+    uint32_t began_s;                /* wall-clock time */
     struct repli_range_fetch *fetch; /* a rebuild's copy of the current range, or NULL */
     struct base_arena arena;
     struct job_keyspace *job_keyspaces;
@@ -304,13 +306,32 @@ static void report_history(struct repli_repair_job *job)
     }
 }
 
+/* Returns whether the job has compared all tables and tokens with the replicas in all data centres,
+ * in this node's ranges or in its primary ranges. */
+static bool is_unrestricted(const struct repli_repair_job *job)
+{
+    const struct repl_repair *repair = job->repair;
+    return repair->outcome.rc == BASE_OK && !job->is_rebuild && !repair->keyspace.len &&
+           !repair->dc_count && repair->after == INT64_MIN && repair->upto == INT64_MAX;
+}
+
 /* Returns whether the job has compared all of this node's data with all other replicas. */
 static bool has_repaired_everything(const struct repli_repair_job *job)
 {
     const struct repl_repair *repair = job->repair;
-    return repair->outcome.rc == BASE_OK && repair->full && !job->is_rebuild && !repair->primary &&
-           !repair->keyspace.len && !repair->dc_count && repair->after == INT64_MIN &&
-           repair->upto == INT64_MAX && !repair->ranges_resumed;
+    return is_unrestricted(job) && repair->full && !repair->primary && !repair->ranges_resumed;
+}
+
+/* Tells the other members of a repair that may have brought the writes which no hint held. */
+static void publish_repair(const struct repli_repair_job *job)
+{
+    struct repl *repl = job->repl;
+    struct repli_gossip_progress progress = *repli_gossip_get_progress(repl, repl->config.host_id);
+
+    progress.primary_repaired_s = job->began_s;
+    if (!job->repair->primary)
+        progress.repaired_s = job->began_s;
+    repli_gossip_set_progress(repl, &progress);
 }
 
 static void job_end(struct repli_repair_job *job)
@@ -319,6 +340,8 @@ static void job_end(struct repli_repair_job *job)
     if (job->repl->ports.repaired && !job->is_rebuild && !job->repl->closing &&
         !job->repl->draining)
         report_history(job);
+    if (is_unrestricted(job) && !job->repl->closing)
+        publish_repair(job);
     repair->state = NULL;
     job_free(job);
     repair->done(repair);
@@ -766,6 +789,7 @@ static void begin_job(struct repl *repl, struct repli_repair_job *job, struct re
         .repair = repair,
         .next = repairs->jobs,
         .is_rebuild = is_rebuild,
+        .began_s = (uint32_t)now_s,
         .placement_epoch = repl->ring->placement_epoch,
         .plan = is_rebuild || repair->dc_count ? 0 : 1 + repl->ring->placement_epoch,
         .rollback = repli_rollback_get_detection(repl),

@@ -65,11 +65,21 @@ void repli_batchlog_cancel_replay(struct repli_batchlog *subsystem,
     entry->listed = false;
 }
 
+/* Returns how long an entry waits for its replay. Where a replay may cross data centres, the members
+ * of each wait for different times, so that the first can spare the others theirs. */
+static uint64_t get_replay_delay_ns(const struct repl *repl)
+{
+    unsigned rank = 0;
+    for (int i = repl->has_several_dcs ? repli_self_index(repl) : 0; i > 0; i--)
+        rank += !repli_is_remote(repl, &repl->ring->members[i - 1]);
+    return 2 * repl->config.write_timeout_ns + rank % 4 * repl->config.write_timeout_ns / 3;
+}
+
 void repli_batchlog_schedule_replay(struct repl *repl, struct repli_batchlog_entry *entry)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
     repli_batchlog_cancel_replay(subsystem, entry);
-    entry->due_ns = repli_now(repl) + 2 * repl->config.write_timeout_ns;
+    entry->due_ns = repli_now(repl) + get_replay_delay_ns(repl);
     TAILQ_INSERT_TAIL(&subsystem->replay_list, entry, replay_link);
     entry->listed = true;
     repli_batchlog_arm_replay_timer(repl);

@@ -17,6 +17,7 @@
 #include "replication/core/sync.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
+#include "ring/members.h"
 
 #define REPLAYS_MAX 4u
 
@@ -45,12 +46,14 @@ static int read_row(struct repl_store_op *store_op, struct model_source *source,
 }
 
 /* Frees the replay. Deletes the entry if its mutations are durable or BATCH_DONE has arrived, and
- * otherwise schedules another replay. */
+ * otherwise schedules another replay. In a cluster of several data centres, the other members that
+ * may have the entry are told to delete it too. */
 static void on_replay_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
     struct replay_op *op = BASE_CONTAINER(sync, struct replay_op, sync);
     struct repli_batchlog_entry *entry = op->entry;
     const bool is_complete = (op->is_delivered && rc == BASE_OK) || entry->done;
+    const bool has_written = op->write.done && !entry->done && repl->has_several_dcs;
 
     BASE_ASSERT(entry->busy);
     entry->busy = false;
@@ -60,6 +63,8 @@ static void on_replay_synced(struct repl *repl, struct repli_sync *sync, int rc)
 
     base_trace(repl->ports.log, "batchlog: %s",
                is_complete ? "replay completed" : "replay will be retried later");
+    for (size_t i = 0; is_complete && has_written && i < repl->ring->member_count; i++)
+        repli_batch_notify_done(repl, repl->ring->members[i].host_id, entry->id);
     if (is_complete)
         repli_batchlog_delete_entry(repl, entry);
     else

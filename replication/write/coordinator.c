@@ -18,9 +18,12 @@
  *     not carry the batchlog entry. The endpoints are notified to delete the entry only when the
  *     write or a hint is durable for every replica.
  *  7. Writes that have been answered do not keep new requests out by waiting for a silent replica.
- *     A replica that is only slow does hold its coordinators back. */
+ *     A replica that is only slow does hold its coordinators back.
+ *  8. A coordinator-only node responds only once another node is responsible for the replicas in
+ *     other data centres: a batchlog endpoint, a custodian (custody.c) or the holder of a hint. */
 #include "base/consistency.h"
 #include "base/log.h"
+#include "replication/core/forward.h"
 #include "replication/core/request_counts.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
@@ -266,7 +269,7 @@ static void check_unit_progress(struct repl *repl, struct repli_write_unit *unit
         complete_write(repl, op, is_refused ? BASE_E_NOSPACE : rc, unit);
     } else if (met) {
         unit->met = true;
-        if (--op->unmet == 0 && op->awaited_hints == 0)
+        if (--op->unmet == 0 && op->awaited == 0)
             complete_write(repl, op, BASE_OK, op->units);
     }
 }
@@ -287,6 +290,13 @@ static void op_timed_out(struct repl *repl, struct repli_timer *timer)
 }
 
 /* Hints. */
+
+/* Ends the response's wait for a hint or a custodian. */
+static void end_wait(struct repl *repl, struct repli_write_op *op)
+{
+    if (--op->awaited == 0 && op->write && op->unmet == 0)
+        complete_write(repl, op, BASE_OK, op->units);
+}
 
 /* Records whether the slot's hint was stored. At consistency level ANY, a stored hint counts as an
  * acknowledgment. */
@@ -309,9 +319,7 @@ static void hint_done(struct repl *repl, void *ctx, int rc, struct repli_receipt
 
     if (slot->delays_response) {
         slot->delays_response = false;
-        op->awaited_hints--;
-        if (op->write && op->unmet == 0 && op->awaited_hints == 0)
-            complete_write(repl, op, BASE_OK, op->units);
+        end_wait(repl, op);
     }
 
     check_unit_progress(repl, unit);
@@ -339,8 +347,12 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
     /* A write that its only replica, this node, has refused must not take effect later. */
     const bool is_refused = slot->self && slot->rc != BASE_E_STALE && unit->slot_count == 1;
     if (is_refused || op->dropped || (op->outdated && op->write) || slot->failed_permanently ||
-        (member >= 0 && !repli_hints_allowed(repl, (size_t)member)))
+        slot->hint != REPLI_HINT_NONE)
         return;
+    if (member >= 0 && !repli_hints_allowed(repl, (size_t)member)) {
+        repli_lag_note_missed(repl, slot->host_id);
+        return;
+    }
 
     bool any = op->consistency == BASE_CL_ANY,
          hold = op->write && repli_is_coordinator_only(repl) && !op->deliver_or_hint;
@@ -354,7 +366,7 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
 
     slot->hint = REPLI_HINT_PENDING;
     slot->delays_response = hold;
-    op->awaited_hints += hold;
+    op->awaited += hold;
     op->pending++;
     op->needs_timer = true;
     for (uint16_t i = 0; any && i < unit->scope_count; i++)
@@ -368,11 +380,9 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
 
 /* Sending. */
 
-/* Records that the first replica has stored the batchlog entry, and stores the hints that were
- * postponed until then. */
-static void mark_batch_logged(struct repl *repl, struct repli_write_unit *unit)
+/* Stores the hints that were postponed for the replicas that have missed the unit. */
+static void store_postponed_hints(struct repl *repl, struct repli_write_unit *unit)
 {
-    unit->op->logged = true;
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         struct repli_slot *slot = &unit->slots[i];
         if (slot->state == REPLI_SLOT_DEAD || slot->state == REPLI_SLOT_FAILED ||
@@ -400,10 +410,12 @@ static void finish_slot(struct repl *repl, struct repli_slot *slot, enum repli_s
         scope->received += state == REPLI_SLOT_ACKED;
     }
 
-    if (state != REPLI_SLOT_ACKED)
+    if (state != REPLI_SLOT_ACKED) {
         store_slot_hint(repl, slot);
-    else if (op->log == REPLI_LOG_REPLICAS && !op->logged)
-        mark_batch_logged(repl, unit);
+    } else if (op->log == REPLI_LOG_REPLICAS && !op->logged) {
+        op->logged = true; /* This replica has the batchlog entry. */
+        store_postponed_hints(repl, unit);
+    }
 
     check_unit_progress(repl, unit);
     op_release(repl, op);
@@ -475,7 +487,7 @@ static void call_done(struct repl *repl, struct repli_call *call, int rc,
     finish_slot(repl, slot, reply ? REPLI_SLOT_FAILED : REPLI_SLOT_LOST);
 }
 
-static void slot_send(struct repl *repl, struct repli_slot *slot)
+static void slot_send(struct repl *repl, struct repli_slot *slot, struct repli_fanout *fanout)
 {
     struct repli_write_unit *unit = slot->unit;
     int member = find_slot_member(repl, slot);
@@ -487,9 +499,60 @@ static void slot_send(struct repl *repl, struct repli_slot *slot)
     }
     slot->call.done = call_done;
     slot->call.bytes = unit->bytes;
-    repli_call_start(repl, &slot->call, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
-                     unit->op->log == REPLI_LOG_REPLICAS ? REPL_VERB_WRITE_BATCH : REPL_VERB_WRITE,
-                     unit->message, get_replica_timeout_ns(repl, unit->op));
+    repli_fanout_add(repl, fanout, &slot->call, &repl->ring->members[member]);
+}
+
+/* Ends a custody request. If it has failed, hints take the custodian's place. */
+static void on_custody_reply(struct repl *repl, struct repli_call *call, int rc,
+                             const struct base_message *reply)
+{
+    struct repli_write_unit *unit = BASE_CONTAINER(call, struct repli_custody_call, call)->unit;
+    (void)reply;
+
+    for (uint16_t i = 0; rc != BASE_OK && i < unit->slot_count; i++) {
+        struct repli_slot *slot = &unit->slots[i];
+        if (slot->state == REPLI_SLOT_CEDED)
+            slot->state = REPLI_SLOT_LOST;
+        if (slot->is_remote && slot->state != REPLI_SLOT_ACKED)
+            store_slot_hint(repl, slot);
+    }
+
+    end_wait(repl, unit->op);
+    op_release(repl, unit->op);
+}
+
+/* Asks a member to take over the unit's replicas in other data centres, if invariant 8 needs that.
+ * They are ceded to it unless the consistency level counts one of them. */
+static void request_custody(struct repl *repl, struct repli_write_unit *unit)
+{
+    struct repli_write_op *op = unit->op;
+    bool has_remote = false, counts_remote = false;
+
+    for (const struct repli_slot *slot = unit->slots; slot < unit->slots + unit->slot_count;
+         slot++) {
+        has_remote |= slot->is_remote;
+        counts_remote |= slot->is_remote && (slot->scopes[0] != REPLI_SCOPE_NONE ||
+                                             slot->scopes[1] != REPLI_SCOPE_NONE);
+    }
+    if (!has_remote || op->deliver_or_hint || op->log != REPLI_LOG_NONE ||
+        !repl_has_feature(repl, REPL_FEATURE_FORWARDING))
+        return;
+
+    struct repli_custody_call *custody = base_arena_zalloc(&op->arena, sizeof *custody);
+    if (!custody)
+        return;
+    *custody = (struct repli_custody_call){
+        .call.done = on_custody_reply, .unit = unit, .stands_by = counts_remote};
+    if (!repli_custody_request(repl, unit, custody))
+        return;
+
+    unit->custody = custody;
+    op->awaited++;
+    op->pending++;
+    op->needs_timer = true;
+    for (uint16_t i = 0; !counts_remote && i < unit->slot_count; i++)
+        if (unit->slots[i].is_remote)
+            unit->slots[i].state = REPLI_SLOT_CEDED;
 }
 
 static void finish_local_write(struct repl_store_op *store_op)
@@ -553,18 +616,28 @@ static void apply_locally(struct repl *repl, struct repli_slot *slot)
 static void unit_send(struct repl *repl, struct repli_write_unit *unit)
 {
     struct repli_slot *own = NULL;
+    struct repli_fanout fanout;
+
     base_trace(repl->ports.log, "write: %zu mutations, %zu bytes to %u replicas at %s",
                (size_t)unit->mutation_count, unit->body.len, (unsigned)unit->slot_count,
                base_consistency_name(unit->op->consistency));
+    if (repli_is_coordinator_only(repl))
+        request_custody(repl, unit);
+
+    repli_fanout_init(&fanout,
+                      unit->op->log == REPLI_LOG_REPLICAS ? REPL_VERB_WRITE_BATCH : REPL_VERB_WRITE,
+                      unit->message, get_replica_timeout_ns(repl, unit->op));
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         struct repli_slot *slot = &unit->slots[i];
         if (slot->state == REPLI_SLOT_DEAD)
             store_slot_hint(repl, slot);
-        else if (slot->self)
+        else if (slot->state == REPLI_SLOT_IDLE && slot->self)
             own = slot;
-        else
-            slot_send(repl, slot);
+        else if (slot->state == REPLI_SLOT_IDLE)
+            slot_send(repl, slot, &fanout);
     }
+    repli_fanout_flush(repl, &fanout);
+
     if (own)
         apply_locally(repl, own);
 }
@@ -580,16 +653,16 @@ static void send_all(struct repl *repl, struct repli_write_op *op)
 
 /* Op completion. */
 
-/* Stores hints for the replicas that returned STALE, for a write that was answered without being
- * replanned. Returns true if a hint write is in flight. */
+/* Stores the hints of an outdated write that was answered without being replanned. Returns true if
+ * a hint write is in flight. */
 static bool hint_stale_replicas(struct repl *repl, struct repli_write_op *op)
 {
+    const bool is_sent = !op->is_delayed && (op->log != REPLI_LOG_ENDPOINTS || op->logged);
+
     op->outdated = false;
     op->pending = 1;
-    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
-        for (uint16_t i = 0; i < unit->slot_count; i++)
-            if (unit->slots[i].state == REPLI_SLOT_FAILED && unit->slots[i].rc == BASE_E_STALE)
-                store_slot_hint(repl, &unit->slots[i]);
+    for (struct repli_write_unit *unit = op->units; is_sent && unit; unit = unit->next)
+        store_postponed_hints(repl, unit);
     return --op->pending > 0;
 }
 
@@ -610,6 +683,9 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
     }
     if (op->logged && !op->dropped && !repli_write_find_undelivered(op))
         repli_batch_finish(repl, op);
+    for (const struct repli_write_unit *unit = op->units; unit; unit = unit->next)
+        if (unit->custody && unit->custody->stands_by)
+            repli_custody_release(repl, unit);
     op_free(repl, op);
 }
 
@@ -703,9 +779,15 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
 }
 
 /* The kind of a write: a client's, one that Paxos has committed (repli_write_start_committed()), an
- * internal one (repli_write_deliver_or_hint()), or a counter write that this node leads
- * (repli_write_replicate_counter()). */
-enum origin { ORIGIN_CLIENT, ORIGIN_COMMITTED, ORIGIN_INTERNAL, ORIGIN_COUNTER_LEADER };
+ * internal one (repli_write_deliver_or_hint()), one in custody (repli_write_to_remote()), or a
+ * counter write that this node leads (repli_write_replicate_counter()). */
+enum origin {
+    ORIGIN_CLIENT,
+    ORIGIN_COMMITTED,
+    ORIGIN_INTERNAL,
+    ORIGIN_CUSTODY,
+    ORIGIN_COUNTER_LEADER
+};
 
 /* Checks that the write may start, charges it to the node's request memory and creates its op. */
 static int admit_write(struct repl *repl, struct repl_write *write, enum origin origin,
@@ -718,8 +800,8 @@ static int admit_write(struct repl *repl, struct repl_write *write, enum origin 
     if (is_replanned && deferred_us && !repli_may_replay(repl, write, deferred_us))
         return base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
 
-    if (origin == ORIGIN_COUNTER_LEADER)
-        repli_admit_unconditionally(repl, cost); /* already admitted before the local write */
+    if (origin == ORIGIN_COUNTER_LEADER || origin == ORIGIN_CUSTODY)
+        repli_admit_unconditionally(repl, cost); /* It was admitted when its request arrived. */
     else if (!repli_admit(repl, cost))
         return base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
 
@@ -739,7 +821,8 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
 
     int rc = admit_write(repl, write, origin, deadline_ns > 0, deferred_us, &op);
     if (rc == BASE_OK) {
-        op->deliver_or_hint = origin == ORIGIN_INTERNAL;
+        op->is_in_custody = origin == ORIGIN_CUSTODY;
+        op->deliver_or_hint = origin == ORIGIN_INTERNAL || op->is_in_custody;
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
         op->is_committed = origin == ORIGIN_COMMITTED;
         op->is_synced = (origin == ORIGIN_CLIENT || op->is_counter_leader) && write->spec.is_synced;
@@ -769,13 +852,13 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     op->type = op->mutation_count == 1 ? REPL_WRITE_SIMPLE
                : write->spec.logged    ? REPL_WRITE_BATCH
                                        : REPL_WRITE_UNLOGGED_BATCH;
-    repl->client_requests += origin != ORIGIN_INTERNAL;
+    repl->client_requests += !op->deliver_or_hint;
     if (origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED)
         repl->stats.batches += op->log != REPLI_LOG_NONE;
 
     op->pending = 1;
     arm_give_up_timer(repl);
-    if (origin != ORIGIN_INTERNAL && !repli_gossip_allows_writes(repl))
+    if (!op->deliver_or_hint && !repli_gossip_allows_writes(repl))
         op_delay(repl, op);
     else if (op->log == REPLI_LOG_ENDPOINTS)
         start_batchlog_write(repl, op);
@@ -808,6 +891,12 @@ void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write, in
     start_write(repl, write, ORIGIN_INTERNAL, 0, deferred_us, sync);
 }
 
+void repli_write_to_remote(struct repl *repl, struct repl_write *write)
+{
+    repli_write_reset_outcome(write);
+    start_write(repl, write, ORIGIN_CUSTODY, 0, 0, NULL);
+}
+
 void repli_write_replicate_counter(struct repl *repl, struct repl_write *write)
 {
     BASE_ASSERT(repl->depth > 0 && write->done);
@@ -822,14 +911,15 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
     const uint64_t deadline_ns = op->deadline_ns;
     const int64_t deferred_us = op->deferred_us;
     struct repli_sync *sync = op->sync;
-    const enum origin origin = op->deliver_or_hint     ? ORIGIN_INTERNAL
+    const enum origin origin = op->is_in_custody       ? ORIGIN_CUSTODY
+                               : op->deliver_or_hint   ? ORIGIN_INTERNAL
                                : op->is_counter_leader ? ORIGIN_COUNTER_LEADER
                                : op->is_committed      ? ORIGIN_COMMITTED
                                                        : ORIGIN_CLIENT;
     op->write = NULL;
     op->dropped = true;
     repli_timer_disarm(repl, &op->timer);
-    repl->client_requests -= origin != ORIGIN_INTERNAL;
+    repl->client_requests -= !op->deliver_or_hint;
     if (op->pending == 0)
         op_free(repl, op);
     start_write(repl, write, origin, deadline_ns, deferred_us, sync);
@@ -907,7 +997,8 @@ static void on_give_up_timer(struct repl *repl, struct repli_timer *timer)
 
     for (struct repli_write_op *op = LIST_FIRST(&repl->writes->ops), *next; op; op = next) {
         next = LIST_NEXT(op, link);
-        if (all || (!op->write && (repl->draining || awaits_silent_replica(repl, op))))
+        const bool is_answered = !op->write || op->is_in_custody;
+        if (all || (is_answered && (repl->draining || awaits_silent_replica(repl, op))))
             op_stop_waiting(repl, op);
     }
     arm_give_up_timer(repl);
@@ -917,10 +1008,8 @@ static void on_give_up_timer(struct repl *repl, struct repli_timer *timer)
 static void arm_give_up_timer(struct repl *repl)
 {
     struct repli_writes *write_state = repl->writes;
-    const bool is_crowded =
-        repl->stats.requests_in_flight_bytes > repl->config.requests_max_bytes / 2;
 
-    if ((repl->draining || is_crowded) && !LIST_EMPTY(&write_state->ops) &&
+    if ((repl->draining || repli_writes_are_crowded(repl)) && !LIST_EMPTY(&write_state->ops) &&
         !repli_timer_is_armed(&write_state->give_up))
         repli_timer_start(repl, &write_state->give_up, on_give_up_timer,
                           repl->draining ? DRAIN_POLL_NS : CROWDED_POLL_NS);
@@ -930,6 +1019,7 @@ static void writes_drain(struct repl *repl)
 {
     repl->writes->drain_started_ns = repli_now(repl);
     repli_batch_notify_all(repl);
+    repli_custody_drain(repl);
     arm_give_up_timer(repl);
 }
 
@@ -948,9 +1038,12 @@ static int writes_open(struct repl *repl, struct base_err *err)
  * op. */
 static void op_close(struct repl *repl, struct repli_write_op *op)
 {
-    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
+    for (struct repli_write_unit *unit = op->units; unit; unit = unit->next) {
         for (uint16_t i = 0; i < unit->slot_count; i++)
             repli_call_cancel(repl, &unit->slots[i].call);
+        if (unit->custody)
+            repli_call_cancel(repl, &unit->custody->call);
+    }
     if (op->write) {
         (void)base_err_set(
             &op->write->outcome.err, BASE_E_CLOSED,
@@ -970,6 +1063,7 @@ static void writes_close(struct repl *repl)
     repli_timer_disarm(repl, &write_state->replan);
     while (!LIST_EMPTY(&write_state->ops))
         op_close(repl, LIST_FIRST(&write_state->ops));
+    repli_custody_close(repl);
     repli_batch_notify_close(repl);
     repli_replica_write_close(repl);
     for (struct repli_write_op *op; (op = write_state->free_ops) != NULL;) {

@@ -179,8 +179,11 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
     struct repli_hint_host *host = pass->host;
     bool is_complete = !pass->failed && !pass->more, nothing_new = host->arrivals == pass->arrivals;
 
-    if (is_complete && pass->all && nothing_new) /* any hints still counted have expired */
+    /* Any hints that are still counted after a complete pass have expired. */
+    if (is_complete && pass->all && nothing_new && host->count > 0) {
+        repli_lag_note_missed(repl, host->host_id);
         repli_hint_subtract(repl, host, host->count, host->bytes);
+    }
     host->fails = pass->failed ? host->fails + 1 : 0;
     host->rejected_bytes = is_complete ? 0 : host->rejected_bytes;
 
@@ -227,6 +230,8 @@ static void finish_deletion(struct repl_store_op *op)
     struct repl *repl = op->repl;
     if (pass->store_op.rc == BASE_OK) {
         pass->deleted_upto_us = pass->done_upto_us;
+        if (pass->host->oldest_us < pass->done_upto_us)
+            pass->host->oldest_us = pass->done_upto_us;
         repli_hint_subtract(repl, pass->host, pass->done_hints, pass->done_bytes);
         pass->done_hints = pass->done_bytes = 0;
     } else {
@@ -325,6 +330,7 @@ static int route_hint(struct repl *repl, struct repli_hint_pass *pass, struct ba
 
     if (!repli_deferred_value_get(value, &created_us, &mutations)) {
         repl->stats.hints_failed++;
+        repli_lag_note_missed(repl, pass->host->host_id);
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: discarding a corrupt hint");
         return BASE_OK;
     }
@@ -441,6 +447,7 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
         base_logf(repl->ports.log, BASE_LOG_ERROR, "hints: %llu were rejected permanently: %s",
                   (unsigned long long)pass->step_hints, base_err_describe(rc));
         repl->stats.hints_failed += pass->step_sent;
+        repli_lag_note_missed(repl, pass->host->host_id);
         pass->step_sent = 0;
         rc = BASE_OK;
     }
@@ -700,6 +707,8 @@ static void truncate_host(struct repl *repl, struct repli_hint_host *host)
                   "hints: cannot truncate stored hints: out of memory");
         return;
     }
+    if (host->count > 0)
+        repli_lag_note_missed(repl, host->host_id);
     *t = (struct truncation){.host = host, .count = host->count, .bytes = host->bytes};
     base_buf_init(&t->group, SIZE_MAX);
     t->store_op.rc =

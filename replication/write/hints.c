@@ -104,15 +104,27 @@ void repli_hint_subtract(struct repl *repl, struct repli_hint_host *host, uint64
         host->expiry_s = INT64_MAX;
 }
 
-/* Adds stored hints to the host's totals. `expiry_s` is the earliest of their expiry times. */
-static void add_to_host_totals(struct repl *repl, struct repli_hint_host *host, uint64_t count,
-                               uint64_t bytes, int64_t expiry_s)
+/* The totals of some stored hints of one host. The times are the earliest of those hints. */
+struct host_total {
+    struct base_uuid host_id;
+    uint64_t count, bytes;
+    int64_t expiry_s, created_us;
+};
+
+static void add_to_host_totals(struct repl *repl, struct repli_hint_host *host,
+                               const struct host_total *added)
 {
-    host->count += count;
-    host->bytes += bytes;
-    repl->stats.hints_bytes += bytes;
-    if (expiry_s < host->expiry_s)
-        host->expiry_s = expiry_s;
+    if (added->count == 0)
+        return;
+    if (host->count == 0 || added->created_us < host->oldest_us)
+        host->oldest_us = added->created_us;
+    host->count += added->count;
+    host->bytes += added->bytes;
+    repl->stats.hints_bytes += added->bytes;
+    if (added->expiry_s < host->expiry_s)
+        host->expiry_s = added->expiry_s;
+
+    repli_lag_refresh_soon(repl);
     if (!repli_timer_is_armed(&repl->hints->expiry_timer) && !repl->closing)
         repli_timer_arm_after(repl, &repl->hints->expiry_timer, EXPIRY_CHECK_NS);
 }
@@ -190,11 +202,14 @@ static void finish_put(struct repl_store_op *op)
     if (rc == BASE_OK) {
         repl->stats.hints_created++;
         host->arrivals++;
-        add_to_host_totals(repl, host, 1, put->size, put->expiry_s);
+        add_to_host_totals(
+            repl, host,
+            &(struct host_total){host->host_id, 1, put->size, put->expiry_s, put->created_us});
     } else if (put->mutations.len && !repl->closing && forward_hint(repl, &hint) == BASE_OK) {
         hint.done = NULL;
     } else {
         repl->stats.hints_failed++;
+        repli_lag_note_missed(repl, host->host_id);
         base_logf(repl->ports.log, BASE_LOG_WARN, "hints: cannot store a hint: %s",
                   put->store_op.err.text);
     }
@@ -323,6 +338,8 @@ static void forwarded_end(struct repl *repl, struct repli_forwarded_hint *hint, 
     }
     repl->stats.hints_created += rc == BASE_OK;
     repl->stats.hints_failed += rc != BASE_OK;
+    if (rc != BASE_OK)
+        repli_lag_note_missed(repl, spec.host_id);
     forwarded_free(hint);
     if (spec.done)
         spec.done(repl, spec.ctx, rc, holder);
@@ -419,6 +436,9 @@ void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
                  ? forward_hint(repl, &hint)
                  : put_start(repl, &hint, forwards_on_refusal);
     base_buf_fini(&stamped);
+
+    if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
+        repli_lag_note_missed(repl, hint.host_id);
     if (rc != BASE_OK && hint.done)
         hint.done(repl, hint.ctx, rc, (struct repli_receipt){0});
 }
@@ -446,10 +466,12 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in, str
         repli_refuse(repl, in, BASE_E_BUSY, "the node is leaving the cluster");
     } else if (!repli_hints_allowed(repl, (size_t)member)) {
         repl->stats.hints_refused++;
+        repli_lag_note_missed(repl, hint.host_id);
         repli_refuse(repl, in, BASE_E_LIMIT,
                      "cannot store a hint for this host: hinted handoff is disabled, the host has "
                      "been down too long, or hint storage is full");
     } else if (!repli_admit(repl, in->message.body.len + REPLI_WRITE_OP_COST)) {
+        repli_lag_note_missed(repl, hint.host_id);
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
     } else {
         /* Do not forward the hint again if the local store rejects it. The sender tries other
@@ -486,11 +508,6 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
 /* Counting stored hints: those of all hosts at startup, and those of one host when some must have
  * expired. */
 
-struct host_total {
-    struct base_uuid host_id;
-    uint64_t count, bytes;
-    int64_t expiry_s;
-};
 struct count_op {
     struct repl_store_op store_op;
     struct repli_hint_host *host; /* NULL for all hosts */
@@ -517,7 +534,8 @@ static int count_rows(struct repl_store_op *op, struct model_source *source, str
             struct model_row_stats stats = MODEL_ROW_STATS_INIT;
             if (!model_row_stats(rows.row, &stats))
                 continue;
-            total.count++;
+            if (total.count++ == 0)
+                (void)repli_hint_ckey_get(rows.ckey, &total.created_us);
             total.bytes += repli_hint_cost(rows.value.len);
             if (stats.local_s_min < total.expiry_s)
                 total.expiry_s = stats.local_s_min;
@@ -539,8 +557,10 @@ static void end_host_count(struct repl *repl, const struct count_op *c)
     if (c->store_op.rc == BASE_OK) {
         const struct host_total *host_total =
             c->host_count ? &c->hosts[0] : &(struct host_total){.expiry_s = INT64_MAX};
+        if (host_total->count < c->count_before) /* Some have expired or were lost. */
+            repli_lag_note_missed(repl, host->host_id);
         repli_hint_subtract(repl, host, c->count_before, c->bytes_before);
-        add_to_host_totals(repl, host, host_total->count, host_total->bytes, host_total->expiry_s);
+        add_to_host_totals(repl, host, host_total);
         host->needs_count = false;
     }
 
@@ -562,9 +582,8 @@ static void end_full_count(struct repl *repl, const struct count_op *c)
              * ran, so its totals are not used. The host is recounted separately once it is idle. */
             found->needs_count = true;
             repli_timer_arm_after(repl, &repl->hints->expiry_timer, 0);
-        } else if (c->hosts[i].count) {
-            add_to_host_totals(repl, found, c->hosts[i].count, c->hosts[i].bytes,
-                               c->hosts[i].expiry_s);
+        } else {
+            add_to_host_totals(repl, found, &c->hosts[i]);
         }
     }
 
@@ -660,6 +679,7 @@ static int hints_open(struct repl *repl, struct base_err *err)
         return base_err_no_memory(err, "cluster: hints");
     repl->hints->expiry_timer.fired = recount_expired_hints;
     repl->hints->scan_timer.fired = recount_all_hints;
+    repli_lag_open(repl);
     return BASE_OK;
 }
 
@@ -670,6 +690,7 @@ static void hints_start(struct repl *repl)
     repl->hints->placement_epoch = repl->ring->placement_epoch;
     repl->hints->placement_changed_us = repl->ring->placement_epoch ? repli_take_sequence(repl) : 0;
     count_start(repl, NULL);
+    repli_lag_refresh_soon(repl);
 }
 
 /* At this point no write is waiting for a hint (coordinator.c is closed), and no store operation is
@@ -682,6 +703,7 @@ static void hints_close(struct repl *repl)
 
     repli_timer_disarm(repl, &hints->expiry_timer);
     repli_timer_disarm(repl, &hints->scan_timer);
+    repli_timer_disarm(repl, &hints->lag_timer);
 
     for (struct repli_forwarded_hint *hint; (hint = LIST_FIRST(&hints->forwarded));) {
         repli_call_cancel(repl, &hint->call);

@@ -23,9 +23,10 @@ struct repli_hint_host {
     struct base_uuid host_id;
     uint8_t pkey_storage[REPLI_INTERNAL_PKEY_MAX];
     struct base_slice pkey;
-    uint64_t bytes, count;              /* stored hints; may include some that have expired */
-    uint64_t arrivals;                  /* incremented for each hint stored */
-    int64_t expiry_s;                   /* lower bound of its hints' expiry times */
+    uint64_t bytes, count; /* stored hints; may include some that have expired */
+    uint64_t arrivals;     /* incremented for each hint stored */
+    int64_t expiry_s;      /* lower bound of its hints' expiry times */
+    int64_t oldest_us;     /* lower bound of their creation times, if `count` is not 0 */
     STAILQ_HEAD(, repli_hint_put) puts; /* writes in flight, ascending by key */
     struct repli_hint_pass *pass;       /* the delivery pass in progress, or NULL */
     bool waiting;                       /* waiting for one of the other passes to end */
@@ -53,7 +54,18 @@ struct repli_hints {
     uint64_t throttle_until_ns; /* no hints are sent before this time */
     /* These recount the hints of single hosts (after expiry) and of all hosts, respectively. */
     struct repli_timer expiry_timer, scan_timer;
+    /* The lags of the data centres, their saved part, and the write that saves it (lag.c). */
+    struct repl_lag lags[REPL_LAGS_MAX];
+    struct repli_timer lag_timer;
+    uint8_t saved_lags[REPL_MISSED_LEN];
+    struct repl_meta_op lags_put;
+    bool is_saving_lags;
 };
+
+/* Loads the saved lags from repl->initial. */
+void repli_lag_open(struct repl *repl);
+/* Schedules a new computation of the lags, which then repeats while there is any. */
+void repli_lag_refresh_soon(struct repl *repl);
 
 /* Returns the hint state for a target host, or NULL if there is none. */
 struct repli_hint_host *repli_hint_host_find(const struct repl *repl, struct base_uuid host_id);

@@ -107,8 +107,8 @@ static bool is_delivered_or_hinted(const struct repli_write_unit *unit)
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         const struct repli_slot *slot = &unit->slots[i];
         bool unhinted = slot->hint == REPLI_HINT_NONE && !slot->self && is_met;
-        if (slot->state != REPLI_SLOT_ACKED && slot->hint != REPLI_HINT_STORED &&
-            !slot->failed_permanently && !unhinted)
+        if (slot->state != REPLI_SLOT_ACKED && slot->state != REPLI_SLOT_CEDED &&
+            slot->hint != REPLI_HINT_STORED && !slot->failed_permanently && !unhinted)
             return false;
     }
     return unit->slot_count > 0;

@@ -279,6 +279,9 @@ static int add_slots(struct planner *p, struct repli_write_unit *unit,
         slot->self = repli_is_self(p->repl, member->host_id);
         slot->state = slot->self || repl_is_alive(p->repl, member->host_id) ? REPLI_SLOT_IDLE
                                                                             : REPLI_SLOT_DEAD;
+        slot->is_remote = repli_is_remote(p->repl, member);
+        if (p->op->is_in_custody && !slot->is_remote)
+            slot->state = REPLI_SLOT_CEDED;
 
         for (unsigned side = 0; side < 2; side++) {
             uint16_t scope = side < side_count

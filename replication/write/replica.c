@@ -286,6 +286,8 @@ void repli_writes_handle(struct repl *repl, struct repl_inbound *in)
 
     if (in->message.verb == REPL_VERB_WRITE_BATCH)
         handle_batch(repl, in);
+    else if (in->message.verb == REPL_VERB_CUSTODY)
+        repli_custody_handle(repl, in);
     else
         repli_replica_write(repl, in, in->message.body, NULL);
 }

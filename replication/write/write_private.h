@@ -30,6 +30,7 @@ enum repli_slot_state {
     REPLI_SLOT_ACKED,
     REPLI_SLOT_FAILED, /* the replica returned an error */
     REPLI_SLOT_LOST,   /* the replica timed out or was unreachable */
+    REPLI_SLOT_CEDED,  /* another node writes to the replica or stores its hint (custody.c) */
 };
 /* The state of the hint for one replica. `REPLI_HINT_FAILED` means that storing it failed. */
 enum repli_slot_hint { REPLI_HINT_NONE, REPLI_HINT_PENDING, REPLI_HINT_STORED, REPLI_HINT_FAILED };
@@ -50,6 +51,7 @@ struct repli_slot {
     uint8_t state, hint;     /* enum repli_slot_state; enum repli_slot_hint */
     int rc;                  /* the error, if the state is FAILED */
     bool self;               /* the replica is this node */
+    bool is_remote;          /* the replica is in another data centre */
     bool delays_response;    /* the response waits for this replica's hint */
     bool failed_permanently; /* FAILED with an error that a retry cannot fix */
 };
@@ -61,6 +63,14 @@ struct repli_scope {
 struct repli_segment { /* contiguous mutations in the request's buffer */
     struct base_slice bytes;
     struct repli_segment *next;
+};
+/* A coordinator-only node's request that a member take over a unit's copies in other data centres
+ * (custody.c). */
+struct repli_custody_call {
+    struct repli_call call;
+    struct repli_write_unit *unit;
+    uint64_t number; /* names the request when it is released */
+    bool stands_by;  /* the coordinator writes to those replicas itself */
 };
 /* A unit: mutations with the same replicas, sent to each of them in one message. */
 struct repli_write_unit {
@@ -86,6 +96,7 @@ struct repli_write_unit {
     bool durable, met; /* some keyspace has durable_writes; the consistency level is met */
     /* The local replica's batchlog entry while the local write is in flight, or NULL. */
     struct repli_batchlog_entry *kept;
+    struct repli_custody_call *custody; /* NULL if no member was asked */
 };
 
 /* The coordinator's view of a logged batch and its batchlog endpoints (logged_batch.c). */
@@ -141,7 +152,7 @@ struct repli_write_op {
      * 2 for any larger number of partitions. */
     size_t unit_count, unmet, partition_count;
     size_t pending; /* references: RPCs, store operations, hints, batchlog write, active callers */
-    size_t awaited_hints; /* hints that the response waits for */
+    size_t awaited; /* hints and custody requests that the response waits for */
     size_t mutation_count;
     int consistency;
     enum repl_write_type type;
@@ -150,6 +161,7 @@ struct repli_write_op {
     bool deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_committed;      /* started by repli_write_start_committed() */
+    bool is_in_custody;     /* started by repli_write_to_remote() */
     bool is_synced;         /* model_write.is_synced */
     bool is_local;          /* this node is the only replica of all mutations */
     bool needs_timer;       /* an operation in flight has no timer of its own */
@@ -241,6 +253,26 @@ BASE_MUST int repli_deferred_value_put(struct base_buf *out, int64_t created_us,
 bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
                               struct base_slice *mutations);
 
+/* Records that the member has missed a write for which no hint exists, so that `status` asks for a
+ * repair (lag.c). */
+void repli_lag_note_missed(struct repl *repl, struct base_uuid host_id);
+
+/* Custody (custody.c). */
+
+/* Starts custody->call to a live member of this data centre. The caller has set its `done` and
+ * `stands_by`. Returns false, without starting it, if there is no such member or no memory. */
+bool repli_custody_request(struct repl *repl, struct repli_write_unit *unit,
+                           struct repli_custody_call *custody);
+/* Releases the custodian that stands by for the unit, if every replica in another data centre has
+ * the write or a hint. */
+void repli_custody_release(struct repl *repl, const struct repli_write_unit *unit);
+void repli_custody_handle(struct repl *repl, struct repl_inbound *in);
+void repli_custody_drain(struct repl *repl); /* starts the writes that stand by */
+void repli_custody_close(struct repl *repl); /* All writes must have ended. */
+/* Works like repli_write_deliver_or_hint() for the replicas in other data centres only, and is
+ * never rejected as overloaded. Defined in coordinator.c. */
+void repli_write_to_remote(struct repl *repl, struct repl_write *write);
+
 /* The replica side (replica.c). */
 
 /* Validates and applies the mutations in `body`, which is part of in->message, and replies. `head`
@@ -249,7 +281,7 @@ void repli_replica_write(struct repl *repl, struct repl_inbound *in, struct base
                          const uint8_t *head);
 /* Frees the cached replica operations. */
 void repli_replica_write_close(struct repl *repl);
-/* Handles a WRITE, WRITE_BATCH, REPAIR or HINTED request. */
+/* Handles a WRITE, WRITE_BATCH, REPAIR, HINTED or CUSTODY request. */
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
 
 /* The state of the write subsystem (coordinator.c). */
@@ -274,7 +306,14 @@ struct repli_writes {
     size_t free_op_count;
     struct repli_replica_op *free_replica_ops; /* cached replica operations for reuse (replica.c) */
     size_t free_replica_op_count;
+    struct base_hash_table custodies; /* the writes of other coordinators (custody.c) */
 };
+
+/* Returns whether requests hold more than half of their memory. */
+static inline bool repli_writes_are_crowded(const struct repl *repl)
+{
+    return repl->stats.requests_in_flight_bytes > repl->config.requests_max_bytes / 2;
+}
 
 static inline bool repli_is_local_level(int consistency)
 {

@@ -117,3 +117,27 @@ tests:
             exp_annotations:
               summary: "dead: the continuous backup is overdue"
               description: Check ringlet backup follow and its log. If you have stopped it on purpose, run ringlet unfollow.
+  # All nodes report the lag of a data centre, and cause one alert.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_datacenter_lag_seconds{job="j", instance="a", dc="west"}', values: '0+60x20'}
+      - {series: 'ringlet_datacenter_lag_seconds{job="j", instance="b", dc="west"}', values: '0+60x20'}
+      - {series: 'ringlet_datacenter_lag_seconds{job="j", instance="a", dc="east"}', values: '2x20'}
+      - {series: 'ringlet_datacenter_needs_repair{job="j", instance="a", dc="west"}', values: '0x10 1x10'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: RingletDatacenterBehind, exp_alerts: []}
+      - {eval_time: 4m, alertname: RingletDatacenterNeedsRepair, exp_alerts: []}
+      - eval_time: 15m
+        alertname: RingletDatacenterBehind
+        exp_alerts:
+          - exp_labels: {job: j, dc: west, severity: warning}
+            exp_annotations:
+              summary: "Data centre west is more than five minutes behind"
+              description: Hints are waiting for it. Check its nodes and the link before max_hint_window ends.
+      - eval_time: 15m
+        alertname: RingletDatacenterNeedsRepair
+        exp_alerts:
+          - exp_labels: {job: j, dc: west, severity: warning}
+            exp_annotations:
+              summary: "Data centre west has missed writes that no hint holds"
+              description: Run ringlet repair on each of its nodes.

@@ -511,6 +511,36 @@ static void draw_held_database_scene(struct run *r, struct rng *rng, const struc
     r->load.odd_data = false;
 }
 
+/* Configures two data centres that lose writes, nodes and their link, and a client in the first.
+ * Neither reads nor repairs may bring a write that was lost. */
+static void draw_regions(struct run *r, struct rng *rng)
+{
+    struct cluster_options *o = &r->world;
+    o->dcs = 2;
+    o->late = 0;
+    o->nodes = 6;
+    o->coordinator_only_count = 1;
+    o->loss_permille = o->late_permille = 0;
+    o->write_loss_permille = (unsigned)rng_below(rng, 200);
+    o->config.repair_interval_ns = 0;
+    o->config.hinted_handoff_enabled = true;
+    o->config.versions.greatest = BASE_VERSION_GREATEST;
+    o->upgrades = false;
+
+    r->faults = (struct cf_options){
+        .allowed = {[CF_kill] = true, [CF_stop] = true, [CF_partition] = true, [CF_one_way] = true},
+        .every_max_ns = (200 + rng_below(rng, 1000)) * CLUSTER_MS,
+        .lasts_max_ns = (200 + rng_below(rng, 3000)) * CLUSTER_MS,
+        .down_max = 1,
+        .quick_restarts = true,
+        .splits_dcs = true};
+    r->load.checks_custody = true;
+    r->load.value_len_max = 2000;
+    r->load.changes = r->load.indexes = r->load.reads = r->load.range_reads = 0;
+    r->load.partitions = CM_PARTITIONS_MAX;
+    r->load.rows = CM_ROWS_MAX;
+}
+
 /* Gives a few runs a scenario. */
 static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
 {
@@ -545,6 +575,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_feed_scene(r, &rng);
     else if (r->scene == SCENE_HELD_DATABASE)
         draw_held_database_scene(r, &rng, s);
+    else if (r->scene == SCENE_REGIONS)
+        draw_regions(r, &rng);
     else if (r->scene == SCENE_POWER)
         draw_power_scene(r, &rng, s);
     else if (r->scene == SCENE_DATABASE)

@@ -289,6 +289,8 @@ static bool harm_links(struct cf_faults *f, enum cf_kind kind)
     size_t one = leader ? leader->index : rng_below(&w->rng, w->node_count);
     for (size_t i = 0; i < w->node_count; i++)
         side[i] = kind == CF_isolate ? i == one : rng_chance(&w->rng, 50);
+    for (size_t i = 0; f->options.splits_dcs && i < w->node_count; i++)
+        side[i] = cl_node_dc(&w->nodes[i]) == one % 2;
     if (kind == CF_slow_link) {
         struct cluster_link *link = cluster_link(w, one, rng_below(&w->rng, w->node_count));
         link->slow = 2 + (uint32_t)rng_below(&w->rng, 1000);

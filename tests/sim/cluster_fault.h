@@ -36,6 +36,7 @@ struct cf_options {
     uint64_t jump_max_us;
     bool quick_restarts;   /* a stopped process restarts within half a second */
     bool isolates_leaders; /* CF_isolate strikes the leader of a database, and one node at a time */
+    bool splits_dcs;       /* a partition separates the data centres */
     /* Percentage of power cuts that strike several or all nodes at once, whatever `down_max` is. */
     unsigned wide_cut_percent;
     /* Percentage of new metadata log entries at which the first node to append the entry is killed,

@@ -77,6 +77,10 @@ static enum ch_kind classify_verb(unsigned verb)
         return CH_ACCEPT;
     case REPL_VERB_WRITE:
     case REPL_VERB_WRITE_BATCH:
+    case REPL_VERB_FORWARD:
+    case REPL_VERB_FORWARD_AWAIT:
+    case REPL_VERB_FORWARD_BODY:
+    case REPL_VERB_CUSTODY:
         return CH_WRITE;
     case REPL_VERB_PAXOS_DONE:
         return CH_DONE;

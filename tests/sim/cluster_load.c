@@ -149,6 +149,9 @@ bool cl_pick_node(struct cl_client *c)
     /* Final reads avoid coordinator-only nodes, whose view of liveness is stale after they were
      * idle. */
     struct cluster_node *node = draw_node(c->load->w, !c->final);
+    struct cluster_node *last = &c->load->w->nodes[c->load->w->node_count - 1];
+    if (c->load->options.checks_custody && !c->final && serves(last) && rng_one_in(rng_of(c), 2))
+        cluster_node_sync_clock(node = last);
     c->node = node ? node : c->node;
     return node;
 }
@@ -626,6 +629,7 @@ static void start_write(struct cl_client *c, const char *spec)
     c->op->generation = c->node->generation;
     c->op->duty_ns = load->w->now_ns + load->duty_ns;
     c->op->abandoned = c->node->coordinator_only;
+    c->op->is_in_custody = c->op->abandoned && load->options.checks_custody && !if_absent;
     c->one_key = false;
     c->write = (struct repl_write){.spec.logged = logged, .done = write_done};
     c->write.spec.consistency = cl_pick_consistency(c, true);

@@ -51,8 +51,9 @@ struct cl_options {
     bool per_dc[CL_KEYSPACES_MAX]; /* NetworkTopologyStrategy */
     /* Percentages of requests. The rest are plain single-partition writes. */
     unsigned reads, range_reads, logged, unlogged, if_absent, changes;
-    bool decided;     /* also run LWTs on tables with several replicas */
-    unsigned indexes; /* percentage of reads that use an index; 0: no indexes */
+    bool checks_custody; /* see cm_op.is_in_custody */
+    bool decided;        /* also run LWTs on tables with several replicas */
+    unsigned indexes;    /* percentage of reads that use an index; 0: no indexes */
     /* Percentages of writes. `weak_percent` is the share of consistency levels below QUORUM. */
     unsigned ttl_percent, delete_percent, any_percent, weak_percent;
     uint64_t coarse_us; /* timestamps are rounded down to this to cause ties; 0: off */

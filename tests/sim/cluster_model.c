@@ -350,7 +350,8 @@ static void find_least(struct atom_checker *j)
         struct effect e = effect_of(w, j->atom);
         if (w->op->is_at_risk)
             continue;
-        if (j->read->look && w->op->abandoned && !w->op->logged && !j->model->compared)
+        const bool is_owed = w->op->logged || (w->op->is_in_custody && j->read->is_remote);
+        if (j->read->look && w->op->abandoned && !is_owed && !j->model->compared)
             continue;
         if (w->op->outcome == CM_ACKED && is_of_before(j->model, w->op)) {
             if (is_kept(j, w->op))

@@ -74,6 +74,9 @@ struct cm_op { /* one request: one or more mutations */
     /* The coordinator died before delivering or hinting the write to every replica, so one may lack
      * it until read repair. */
     bool abandoned;
+    /* The coordinator is a client, and no member of its data centre has stopped in the meantime.
+     * The other data centre must then get the write even if it is abandoned. */
+    bool is_in_custody;
     /* A quorum recovery removed the coordinator, so the write is treated as preceding the
      * recovery. */
     bool given_up;
@@ -173,7 +176,8 @@ struct cm_read {
     uint64_t truncated_epoch; /* from the read's schema snapshot */
     /* This is an inspection of one replica's store, which does not constrain later reads. */
     bool look;
-    bool given_up; /* A quorum recovery removed the coordinator, so the read may miss any write. */
+    bool is_remote; /* with `look`: the replica is outside the first data centre */
+    bool given_up;  /* A quorum recovery removed the coordinator, so the read may miss any write. */
 };
 struct cm_view { /* of one partition */
     struct cm_observed atoms[CM_ATOMS_MAX];

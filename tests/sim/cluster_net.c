@@ -307,6 +307,14 @@ static void in_transit(struct cluster_world *w, struct cluster_message *m, uint6
     cluster_post(w, &m->event, &w->nodes[m->to], delay, message_fired);
 }
 
+/* Returns the verb of a request, also if it is being forwarded. */
+static unsigned get_own_verb(const struct base_message *request)
+{
+    const bool is_wrapped =
+        request->verb == REPL_VERB_FORWARD || request->verb == REPL_VERB_FORWARD_AWAIT;
+    return is_wrapped && request->body.len ? request->body.data[0] : request->verb;
+}
+
 /* Sends the message, subject to loss, duplication and delay. Takes ownership of `m`. */
 static void carry(struct cluster_world *w, struct cluster_message *m)
 {
@@ -315,7 +323,8 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
     bool blocked = is_blocked(w, m->from, m->to) || (w->options.suspends && w->nodes[m->to].paused);
     const bool is_write =
         !(message->flags & BASE_MESSAGE_REPLY) &&
-        (message->verb == REPL_VERB_WRITE || message->verb == REPL_VERB_WRITE_BATCH);
+        (get_own_verb(message) == REPL_VERB_WRITE ||
+         get_own_verb(message) == REPL_VERB_WRITE_BATCH || message->verb == REPL_VERB_FORWARD_BODY);
     const unsigned loss_permille = o->loss_permille + (is_write ? o->write_loss_permille : 0);
     bool lost = !w->quiet_net && m->from != m->to && rng_below(&w->rng, 1000) < loss_permille;
     if (w->links && m->from != m->to && !(message->flags & BASE_MESSAGE_REPLY) &&

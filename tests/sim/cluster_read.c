@@ -686,7 +686,8 @@ void cl_look(struct cl_client *c, struct cluster_node *node, unsigned partition)
         .now_s = c->cmd.now_s,
         .truncated_epoch =
             model_schema_table_by_id(repl_schema(node->repl), c->of->id)->truncated_epoch,
-        .look = true};
+        .look = true,
+        .is_remote = cl_node_dc(node) > 0};
     if (cluster_store_read(node, &c->cmd, &stored, &err) != BASE_OK)
         cluster_fail(load->w, "%s: its own table cannot be read: %s", node->address, err.text);
     see_stream(c, stored);

@@ -111,6 +111,11 @@ void cl_abandon(struct cl_load *load, const struct cluster_node *node)
         if (op->node == node->index && op->generation == node->generation &&
             (op->duty_ns > load->w->now_ns || node->coordinator_only))
             op->abandoned = true;
+
+    /* A custodian may stand by for two seconds before its own duty begins. */
+    const bool may_be_custodian = !node->coordinator_only && cl_node_dc(node) == 0;
+    for (struct cm_op *op = load->model.ops; op && may_be_custodian; op = op->next)
+        op->is_in_custody &= op->duty_ns + 2 * CLUSTER_S + load->duty_ns < load->w->now_ns;
 }
 
 /* Marks the writes that the periodic mode may lose if the power fails now: those that a replica or

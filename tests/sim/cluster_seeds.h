@@ -21,11 +21,12 @@ enum scene {
     SCENE_DATABASE,
     SCENE_SURVEYS,
     SCENE_HELD_DATABASE,
+    SCENE_REGIONS,
     SCENES
 };
 static const char *const scene_names[SCENES] = {
-    "drawn",   "none",    "recover", "away",  "registers", "left_out", "regain",       "old_copy",
-    "drop_dc", "indexes", "feed",    "power", "database",  "surveys",  "held_database"};
+    "drawn",   "none",    "recover", "away",  "registers", "left_out", "regain",        "old_copy",
+    "drop_dc", "indexes", "feed",    "power", "database",  "surveys",  "held_database", "regions"};
 
 /* Seeds that once failed, each with its bug. A seed yields a different run when the option
  * generator changes, so each bug also has a unit test where possible. */

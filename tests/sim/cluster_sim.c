@@ -295,6 +295,8 @@ static uint64_t run_seed(const struct settings *s, uint64_t seed)
         restore_old_copy(w, &r, s, &load, &faults);
     else
         safety_phase(w, &r, s, &load);
+    if (r.scene == SCENE_REGIONS) /* The client's last writes are never overwritten. */
+        cf_kill(&faults, w->options.nodes, CLUSTER_S);
     cl_stop(&load);
     cmb_stop(&members);
     cad_stop(&moves);
@@ -389,6 +391,9 @@ static int run_default(struct settings *s)
         return 1;
     s->scene = asked_scene = SCENE_DATABASE;
     if (run_seeds(s, test_seed(1), test_rounds(16)) != 0)
+        return 1;
+    s->scene = asked_scene = SCENE_REGIONS;
+    if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;
     s->scene = asked_scene = SCENE_DRAWN;
     const uint64_t runs = test_rounds(100);

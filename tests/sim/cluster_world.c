@@ -487,6 +487,9 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         struct base_buf repairs = base_buf_fixed(initial.repairs, sizeof initial.repairs);
         if (cat_local_get(node->catalog, REPL_REPAIRS_KEY, &repairs, NULL) != BASE_OK)
             memset(initial.repairs, 0, sizeof initial.repairs);
+        struct base_buf missed = base_buf_fixed(initial.missed, sizeof initial.missed);
+        if (cat_local_get(node->catalog, REPL_MISSED_KEY, &missed, NULL) != BASE_OK)
+            memset(initial.missed, 0, sizeof initial.missed);
         if (node->world->options.canary == CLUSTER_CANARY_OLD_COPY)
             initial.current_s = INT64_MAX;
         if (rc == BASE_OK)

@@ -190,6 +190,22 @@ static void put_repair_blockers(struct admini_renderer *l, struct base_slice jso
     }
 }
 
+/* Prints how far each data centre is behind, and asks for a repair where hints do not suffice. */
+static void put_lags(struct admini_renderer *l, struct base_slice json)
+{
+    const struct base_slice dcs = base_json_member(json, "datacenters");
+    if (dcs.len == 0)
+        return;
+
+    ADMINI_FOREACH (l, dc, dcs) {
+        admini_put_members(l, dc.value, "Lag: {name} is {lag_seconds:#} s behind\n");
+        if (base_slice_equal(base_json_member(dc.value, "needs_repair"), BASE_SLICE_LIT("true")))
+            admini_put_members(l, dc.value,
+                               "Warning: {name} has missed writes that no hint holds. Run `ringlet "
+                               "repair` without a keyspace on each of its nodes\n");
+    }
+}
+
 static void put_warnings(struct admini_renderer *l, struct base_slice json)
 {
     ADMINI_FOREACH (l, warning, base_json_member(json, "warnings"))
@@ -206,6 +222,7 @@ void admini_show_status(struct admini_renderer *l, struct base_slice json)
     put_excluded_members(l, t.nodes);
     put_down_leaving_members(l, t.nodes);
     put_repair_blockers(l, json);
+    put_lags(l, json);
     put_warnings(l, json);
 }
 
