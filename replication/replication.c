@@ -415,6 +415,7 @@ int repl_open(const struct repl_config *config, const struct repl_ports *ports,
 
     base_arena_init(&repl->arena);
     repl->subsystems = subsystems;
+    repl->on_request = repl_on_request;
     repl->ports = *ports;
     repl->schema = model_schema_acquire(initial->schema);
     repl->ring = ring_state_acquire(initial->ring);

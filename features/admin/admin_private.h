@@ -30,8 +30,8 @@ struct admini_member {
     unsigned version;
     struct repl_peer_info info; /* gossip state; for this node, load_bytes is the current value */
     uint64_t down_ns;           /* how long it has been down, or 0 */
-    /* For how many seconds writes have been waiting for its data centre, and whether that has missed
-     * writes which only a repair can bring. */
+    /* For how many seconds writes have been waiting for its data centre, and whether that has
+     * missed writes which only a repair can bring. */
     uint64_t dc_lag_s;
     bool dc_needs_repair;
     size_t ring_index; /* index in ring->members */

@@ -392,8 +392,9 @@ struct repl {
     uint64_t horizon_epoch;
     /* The join was rejected. This node may be a copy of a live member, with the same identity. */
     bool is_refused;
-    const struct repli_subsystem *const *subsystems; /* NULL-terminated */
-    const struct repl_initial *initial;              /* set only during repl_open() */
+    const struct repli_subsystem *const *subsystems;                /* NULL-terminated */
+    void (*on_request)(struct repl *repl, struct repl_inbound *in); /* repl_on_request() */
+    const struct repl_initial *initial; /* set only during repl_open() */
     /* The source of liveness: gossip, or the contact of a coordinator-only node. */
     bool (*is_alive)(const struct repl *repl, struct base_uuid host_id);
     /* Replaces the store's `submit` for writes while materialized views exist

@@ -174,7 +174,7 @@ static void handle_forward(struct repl *repl, struct repl_inbound *in)
 
     in->message.verb = verb;
     in->message.body = body;
-    repl_on_request(repl, in);
+    repl->on_request(repl, in);
 }
 
 static void ask_for_body(struct repl *repl, struct repl_inbound *in)
@@ -233,7 +233,7 @@ static void join_halves(struct repl *repl, struct half *half)
     in->message.body = base_buf_view(&half->body);
     in->message.shared = in->forwarded = base_buf_share(&half->body);
     half_free(repl, half);
-    repl_on_request(repl, in);
+    repl->on_request(repl, in);
 }
 
 static void handle_await(struct repl *repl, struct repl_inbound *in)

@@ -614,6 +614,9 @@ struct repl_write {
     struct model_write spec;
     uint64_t timeout_ns; /* 0 uses the configured timeout */
     void (*done)(struct repl_write *write);
+    /* Only for repli_write_start_committed(): another write of these mutations, the twin, has
+     * started. This one then leaves out the other data centres if its level allows that. */
+    bool has_twin;
     struct repl_outcome outcome;
     /* After CONDITION: the current values that the conditions saw (model/row/condition.h). Valid
      * until `done` returns. */

@@ -41,7 +41,7 @@ static void on_commit_written(struct repl_write *write)
     repli_sync_wait(c->repl, &c->sync, REPLI_SYNC_LAZY, on_commit_synced);
 }
 
-void repli_paxos_commit(struct repl *repl, const struct repli_round *r)
+bool repli_paxos_commit(struct repl *repl, const struct repli_round *r)
 {
     struct repli_value value;
     const bool is_decoded = repli_value_get(r->value_bytes, &value);
@@ -49,12 +49,12 @@ void repli_paxos_commit(struct repl *repl, const struct repli_round *r)
 
     if (!value.has_changes) {
         repli_round_notify_acceptors(repl, r, r->ballot, true);
-        return;
+        return false;
     }
 
     struct commit_write *c = calloc(1, sizeof *c + r->vote_count * sizeof c->hosts[0]);
     if (!c)
-        return; /* The acceptors will recover the round. */
+        return false; /* The acceptors will recover the round. */
     c->repl = repl;
     c->table_id = value.table_id;
     c->pkey = value.pkey;
@@ -71,5 +71,5 @@ void repli_paxos_commit(struct repl *repl, const struct repli_round *r)
                                          .consistency = r->serial.local_only ? BASE_CL_LOCAL_QUORUM
                                                                              : BASE_CL_QUORUM};
     c->write.done = on_commit_written;
-    repli_write_deliver_or_hint(repl, &c->write, 0, &c->sync);
+    return repli_write_deliver_or_hint(repl, &c->write, 0, &c->sync);
 }

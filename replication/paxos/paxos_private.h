@@ -692,8 +692,9 @@ void repli_transactions_close(struct repl *repl);
 
 /* Writes the round's chosen value at QUORUM (LOCAL_QUORUM at LOCAL_SERIAL). On success, notifies
  * the acceptors that were contacted that the round is done. An empty value needs no write, so its
- * round is done at once. The round may be closed as soon as this returns. */
-void repli_paxos_commit(struct repl *repl, const struct repli_round *round);
+ * round is done at once. The round may be closed as soon as this returns. Returns whether a write
+ * has started. */
+bool repli_paxos_commit(struct repl *repl, const struct repli_round *round);
 /* Queues a DONE notification for a member; notifications are batched briefly. `written` means that
  * a majority has written the value. Otherwise only the promise is released. */
 void repli_paxos_notify_done(struct repl *repl, struct base_uuid host_id, uint64_t ballot,

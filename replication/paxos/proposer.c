@@ -645,7 +645,7 @@ static void on_level_write_done(struct repl_write *write)
  * not wait for accepted values may have to see the mutation. Second, fewer replicas than the level
  * needs may have accepted it. A replica that rejected the ballot, after a restart or a promise to a
  * competitor, still applies a plain write. */
-static void write_at_level(struct repl *repl, struct repli_proposal *p)
+static void write_at_level(struct repl *repl, struct repli_proposal *p, bool has_twin)
 {
     struct repli_value value;
     struct level_write *w = calloc(1, sizeof *w);
@@ -669,6 +669,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
                                          .bytes = base_shared_acquire(p->round.value),
                                          .consistency = p->round.level.consistency};
     w->write.done = on_level_write_done;
+    w->write.has_twin = has_twin;
 
     repli_write_start_committed(repl, &w->write,
                                 repli_round_must_sync_first(&p->round) ? &w->sync : NULL);
@@ -679,14 +680,14 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p)
  * acceptances also satisfy the client's consistency level. */
 static void finish_accept(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
-    repli_paxos_commit(repl, &p->round);
+    const bool is_being_written = repli_paxos_commit(repl, &p->round);
     if (p->write && p->own && level_met && !repli_round_must_write_first(repl, &p->round)) {
         p->write->outcome.required = p->round.serial.required;
         p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
         end_proposal(repl, p, BASE_OK);
     } else if (p->write && p->own) {
         p->is_final = true;
-        write_at_level(repl, p);
+        write_at_level(repl, p, is_being_written);
     } else if (p->is_finalizing) {
         fail_as_superseded(repl, p);
     } else if (p->write) {

@@ -345,8 +345,9 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
     if (responds)
         h->write.timeout_ns =
             t->deadline_ns > repli_now(repl) ? t->deadline_ns - repli_now(repl) : 1;
+    h->write.has_twin = at_level && t->is_being_written;
     t->busy++;
-    repli_write_start_committed(repl, &h->write, must_sync ? &h->sync : NULL);
+    t->is_being_written = repli_write_start_committed(repl, &h->write, must_sync ? &h->sync : NULL);
     return BASE_OK;
 }
 
@@ -366,13 +367,17 @@ static void commit(struct repl *repl, struct repli_txn *t)
 
     t->busy++;
     const bool writes_once = t->client && is_majority_the_level(repl, t);
-    int rc = t->client && !writes_once ? write_parts(repl, t, true, true) : BASE_E_NOTFOUND;
-    if (rc != BASE_OK && !writes_once)
-        respond_committed(t, rc == BASE_E_NOTFOUND);
+    const bool is_majority_first = writes_once || repl->has_several_dcs; /* it is then the twin */
+    int rc = is_majority_first ? write_parts(repl, t, false, writes_once) : BASE_OK;
 
-    rc = write_parts(repl, t, false, writes_once);
-    if (rc != BASE_OK && writes_once)
-        respond_committed(t, rc == BASE_E_NOTFOUND);
+    const int level_rc = writes_once ? rc
+                         : t->client ? write_parts(repl, t, true, true)
+                                     : BASE_E_NOTFOUND;
+    if (level_rc != BASE_OK)
+        respond_committed(t, level_rc == BASE_E_NOTFOUND);
+
+    if (!is_majority_first)
+        rc = write_parts(repl, t, false, false);
     if (rc != BASE_OK)
         repli_txn_release(t, rc == BASE_E_NOTFOUND);
     release_transaction(repl, t);

@@ -81,14 +81,15 @@ struct repli_txn {
     struct repli_part *failed;   /* a part that cannot get a majority, or NULL */
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
-    unsigned attempts;    /* begun for the client */
-    bool is_in_series;    /* it began right after a commit, and no partition is contended */
-    bool is_renewed;      /* the current attempt has renewed its promises */
-    bool may_be_accepted; /* some acceptor may have accepted a part */
-    bool is_final;        /* it has taken effect, or never will */
-    bool is_committed;    /* the current round has found all parts, or a written one */
-    bool is_conclusive;   /* is_resolution_conclusive() in the current round */
-    bool is_aborted;      /* it certainly has not committed, so it may be retried */
+    unsigned attempts;     /* begun for the client */
+    bool is_being_written; /* the latest write of its mutations has started */
+    bool is_in_series;     /* it began right after a commit, and no partition is contended */
+    bool is_renewed;       /* the current attempt has renewed its promises */
+    bool may_be_accepted;  /* some acceptor may have accepted a part */
+    bool is_final;         /* it has taken effect, or never will */
+    bool is_committed;     /* the current round has found all parts, or a written one */
+    bool is_conclusive;    /* is_resolution_conclusive() in the current round */
+    bool is_aborted;       /* it certainly has not committed, so it may be retried */
 
     uint64_t timeout_ns; /* of a request that does not wait for rivals */
     /* A proposal that begins by `propose_by_ns` postpones the deadline, so that it can finish. */

@@ -65,8 +65,8 @@ void repli_batchlog_cancel_replay(struct repli_batchlog *subsystem,
     entry->listed = false;
 }
 
-/* Returns how long an entry waits for its replay. Where a replay may cross data centres, the members
- * of each wait for different times, so that the first can spare the others theirs. */
+/* Returns how long an entry waits for its replay. Where a replay may cross data centres, the
+ * members of each wait for different times, so that the first can spare the others theirs. */
 static uint64_t get_replay_delay_ns(const struct repl *repl)
 {
     unsigned rank = 0;

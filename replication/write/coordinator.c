@@ -522,10 +522,34 @@ static void on_custody_reply(struct repl *repl, struct repli_call *call, int rc,
 }
 
 /* Asks a member to take over the unit's replicas in other data centres, if invariant 8 needs that.
- * They are ceded to it unless the consistency level counts one of them. */
-static void request_custody(struct repl *repl, struct repli_write_unit *unit)
+ * Returns whether it has asked. */
+static bool request_custody(struct repl *repl, struct repli_write_unit *unit, bool stands_by)
 {
     struct repli_write_op *op = unit->op;
+    if (op->deliver_or_hint || op->log != REPLI_LOG_NONE ||
+        !repl_has_feature(repl, REPL_FEATURE_FORWARDING))
+        return false;
+
+    struct repli_custody_call *custody = base_arena_zalloc(&op->arena, sizeof *custody);
+    if (!custody)
+        return false;
+    *custody = (struct repli_custody_call){
+        .call.done = on_custody_reply, .unit = unit, .stands_by = stands_by};
+    if (!repli_custody_request(repl, unit, custody))
+        return false;
+
+    unit->custody = custody;
+    op->awaited++;
+    op->pending++;
+    op->needs_timer = true;
+    return true;
+}
+
+/* Leaves the unit's replicas in other data centres to a custodian or to the write's twin, unless
+ * the consistency level counts one of them. */
+static void cede_remote_slots(struct repl *repl, struct repli_write_unit *unit)
+{
+    const bool has_twin = unit->op->has_twin;
     bool has_remote = false, counts_remote = false;
 
     for (const struct repli_slot *slot = unit->slots; slot < unit->slots + unit->slot_count;
@@ -534,23 +558,11 @@ static void request_custody(struct repl *repl, struct repli_write_unit *unit)
         counts_remote |= slot->is_remote && (slot->scopes[0] != REPLI_SCOPE_NONE ||
                                              slot->scopes[1] != REPLI_SCOPE_NONE);
     }
-    if (!has_remote || op->deliver_or_hint || op->log != REPLI_LOG_NONE ||
-        !repl_has_feature(repl, REPL_FEATURE_FORWARDING))
-        return;
 
-    struct repli_custody_call *custody = base_arena_zalloc(&op->arena, sizeof *custody);
-    if (!custody)
-        return;
-    *custody = (struct repli_custody_call){
-        .call.done = on_custody_reply, .unit = unit, .stands_by = counts_remote};
-    if (!repli_custody_request(repl, unit, custody))
-        return;
-
-    unit->custody = custody;
-    op->awaited++;
-    op->pending++;
-    op->needs_timer = true;
-    for (uint16_t i = 0; !counts_remote && i < unit->slot_count; i++)
+    const bool is_taken = has_remote && repli_is_coordinator_only(repl)
+                              ? request_custody(repl, unit, counts_remote || has_twin)
+                              : has_twin;
+    for (uint16_t i = 0; is_taken && !counts_remote && i < unit->slot_count; i++)
         if (unit->slots[i].is_remote)
             unit->slots[i].state = REPLI_SLOT_CEDED;
 }
@@ -621,8 +633,8 @@ static void unit_send(struct repl *repl, struct repli_write_unit *unit)
     base_trace(repl->ports.log, "write: %zu mutations, %zu bytes to %u replicas at %s",
                (size_t)unit->mutation_count, unit->body.len, (unsigned)unit->slot_count,
                base_consistency_name(unit->op->consistency));
-    if (repli_is_coordinator_only(repl))
-        request_custody(repl, unit);
+    if (repl->has_several_dcs)
+        cede_remote_slots(repl, unit);
 
     repli_fanout_init(&fanout,
                       unit->op->log == REPLI_LOG_REPLICAS ? REPL_VERB_WRITE_BATCH : REPL_VERB_WRITE,
@@ -813,8 +825,8 @@ static int admit_write(struct repl *repl, struct repl_write *write, enum origin 
 
 /* Admits, plans and sends a write. `deadline_ns` is the original deadline of a replanned write, or
  * 0 for a new write, which uses its own timeout. `deferred_us` and `sync` are as for
- * repli_write_deliver_or_hint(). */
-static void start_write(struct repl *repl, struct repl_write *write, enum origin origin,
+ * repli_write_deliver_or_hint(). Returns false if the write was refused. */
+static bool start_write(struct repl *repl, struct repl_write *write, enum origin origin,
                         uint64_t deadline_ns, int64_t deferred_us, struct repli_sync *sync)
 {
     struct repli_write_op *op = NULL;
@@ -826,6 +838,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
         op->is_committed = origin == ORIGIN_COMMITTED;
         op->is_synced = (origin == ORIGIN_CLIENT || op->is_counter_leader) && write->spec.is_synced;
+        op->has_twin = op->is_committed && write->has_twin;
         op->deferred_us = deferred_us;
         op->sync = sync;
         op->is_replanned = deadline_ns > 0;
@@ -846,7 +859,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
             write->outcome.repeat_safe = true;
         }
         repli_write_refuse(repl, write, rc);
-        return;
+        return false;
     }
 
     op->type = op->mutation_count == 1 ? REPL_WRITE_SIMPLE
@@ -865,6 +878,7 @@ static void start_write(struct repl *repl, struct repl_write *write, enum origin
     else
         send_all(repl, op);
     op_release(repl, op);
+    return true;
 }
 
 void repli_write_start_plain(struct repl *repl, struct repl_write *write)
@@ -874,21 +888,21 @@ void repli_write_start_plain(struct repl *repl, struct repl_write *write)
     start_write(repl, write, ORIGIN_CLIENT, 0, 0, NULL);
 }
 
-void repli_write_start_committed(struct repl *repl, struct repl_write *write,
+bool repli_write_start_committed(struct repl *repl, struct repl_write *write,
                                  struct repli_sync *sync)
 {
     BASE_ASSERT(repl->depth > 0 && write->done);
     repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_COMMITTED, 0, 0, sync);
+    return start_write(repl, write, ORIGIN_COMMITTED, 0, 0, sync);
 }
 
-void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write, int64_t deferred_us,
+bool repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write, int64_t deferred_us,
                                  struct repli_sync *sync)
 {
     BASE_ASSERT(repl->depth > 0 && write->done && !write->spec.logged &&
                 !write->spec.condition.len);
     repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_INTERNAL, 0, deferred_us, sync);
+    return start_write(repl, write, ORIGIN_INTERNAL, 0, deferred_us, sync);
 }
 
 void repli_write_to_remote(struct repl *repl, struct repl_write *write)

@@ -4,7 +4,8 @@
  *
  * If the consistency level needs no other data centre, the coordinator sends nothing there, and the
  * custodian writes at once. Otherwise the coordinator sends the write itself, and the custodian
- * stands by. It writes only if the coordinator has not released it after STANDBY_NS.
+ * stands by. It writes only if the coordinator has not released it after STANDBY_NS. A custody is
+ * named by a hash of its mutations, so a write and its twin (repl_write.has_twin) share one.
  *
  * Invariants:
  *  1. The custodian's reply counts towards no consistency level and no sync barrier.
@@ -14,6 +15,7 @@
  *     centre does not keep local requests out. The coordinator then stores hints instead. */
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 #include "replication/replication.h"
@@ -56,9 +58,10 @@ bool repli_custody_request(struct repl *repl, struct repli_write_unit *unit,
     const int member = find_custodian(repl, unit);
     struct base_buf body;
 
+    custody->number = base_checksum_seeded(unit->body.data, unit->body.len, repl_epoch(repl));
     base_buf_init(&body, SIZE_MAX);
     base_buf_add_u8(&body, custody->stands_by ? CUSTODY_STAND_BY : CUSTODY_WRITE);
-    base_buf_add_varint(&body, custody->number = repl->next_id++);
+    base_buf_add_varint(&body, custody->number);
     base_buf_add_slice(&body, unit->body);
 
     const bool is_sent = base_buf_end(&body) == BASE_OK && member >= 0;
@@ -172,7 +175,16 @@ static void begin_write(struct repl *repl, struct repli_timer *timer)
     repli_write_to_remote(repl, &c->write);
 }
 
-/* Takes the mutations into custody. A duplicate request writes them again, which is harmless. */
+static struct repli_custody *find_custody(struct repl *repl, struct base_uuid coordinator,
+                                          uint64_t number)
+{
+    BASE_HASH_FOREACH_MATCH (struct repli_custody, c, &repl->writes->custodies,
+                             hash_custody(coordinator, number), by_number)
+        if (c->number == number && base_uuid_equal(c->coordinator, coordinator))
+            return c;
+    return NULL;
+}
+
 static int take_custody(struct repl *repl, const struct repl_inbound *in, bool stands_by,
                         uint64_t number, struct base_slice mutations, struct base_err *err)
 {
@@ -202,17 +214,6 @@ static int take_custody(struct repl *repl, const struct repl_inbound *in, bool s
     return rc;
 }
 
-static void end_standby(struct repl *repl, struct base_uuid coordinator, uint64_t number)
-{
-    BASE_HASH_FOREACH_MATCH (struct repli_custody, c, &repl->writes->custodies,
-                             hash_custody(coordinator, number), by_number)
-        if (c->number == number && base_uuid_equal(c->coordinator, coordinator) &&
-            repli_timer_is_armed(&c->timer)) {
-            custody_free(repl, c);
-            return;
-        }
-}
-
 void repli_custody_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
@@ -222,14 +223,17 @@ void repli_custody_handle(struct repl *repl, struct repl_inbound *in)
     int rc = BASE_OK;
 
     base_err_clear(&err);
-    if (!base_get_u8(&reader, &kind) || !base_get_varint(&reader, &number) ||
-        kind > CUSTODY_RELEASE)
+    const bool is_valid =
+        base_get_u8(&reader, &kind) && base_get_varint(&reader, &number) && kind <= CUSTODY_RELEASE;
+    struct repli_custody *c = is_valid ? find_custody(repl, in->message.sender, number) : NULL;
+
+    if (!is_valid)
         rc = base_err_set(&err, BASE_E_CORRUPT, "the CUSTODY request is malformed");
-    else if (kind == CUSTODY_RELEASE)
-        end_standby(repl, in->message.sender, number);
-    else
+    else if (!c && kind != CUSTODY_RELEASE)
         rc = take_custody(repl, in, kind == CUSTODY_STAND_BY, number,
                           base_slice(reader.next, base_reader_left(&reader)), &err);
+    else if (c && kind == CUSTODY_RELEASE && repli_timer_is_armed(&c->timer))
+        custody_free(repl, c);
     repli_respond(repl, in, rc, (struct base_slice){0}, err.text);
 }
 

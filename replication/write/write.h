@@ -21,8 +21,9 @@ void repli_write_start_plain(struct repl *repl, struct repl_write *write);
  * this node refuses new writes from clients, for example because its clock is wrong. The timestamps
  * are already fixed, and the partitions stay blocked until the mutations are written. If the write
  * succeeds and `sync` is not NULL, its acknowledgments are added to that barrier before `done`. At
- * a local consistency level, those of other data centres are left out. */
-void repli_write_start_committed(struct repl *repl, struct repl_write *write,
+ * a local consistency level, those of other data centres are left out. Returns false if the
+ * write was refused, in which case `done` has been called. */
+bool repli_write_start_committed(struct repl *repl, struct repl_write *write,
                                  struct repli_sync *sync);
 /* Replicates a counter mutation that the local replica has already applied, at the write's
  * consistency level. The write may have taken effect even if it fails. */
@@ -38,8 +39,10 @@ void repli_write_replicate_counter(struct repl *repl, struct repl_write *write);
  * `deferred_us` is 0, or the wall-clock time at which the oldest mutation was first stored as a
  * hint or batchlog entry. Hints that result from the write inherit that time. If the write must be
  * replanned and repli_deferred_next() no longer accepts all of its mutations, it fails, and the
- * caller filters them again at its next attempt. */
-void repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write, int64_t deferred_us,
+ * caller filters them again at its next attempt.
+ *
+ * Returns false if the write was refused, in which case `done` has been called. */
+bool repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write, int64_t deferred_us,
                                  struct repli_sync *sync);
 /* Returns true if the mutations of `write`, which were stored as a hint or batchlog entry at
  * `deferred_us`, may still be written. None of them may be obsolete (see repli_deferred_next()),

@@ -69,8 +69,8 @@ struct repli_segment { /* contiguous mutations in the request's buffer */
 struct repli_custody_call {
     struct repli_call call;
     struct repli_write_unit *unit;
-    uint64_t number; /* names the request when it is released */
-    bool stands_by;  /* the coordinator writes to those replicas itself */
+    uint64_t number; /* a hash of the mutations and their epoch */
+    bool stands_by;  /* the coordinator writes to those replicas itself, perhaps in a twin */
 };
 /* A unit: mutations with the same replicas, sent to each of them in one message. */
 struct repli_write_unit {
@@ -161,6 +161,7 @@ struct repli_write_op {
     bool deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_committed;      /* started by repli_write_start_committed() */
+    bool has_twin;          /* repl_write.has_twin */
     bool is_in_custody;     /* started by repli_write_to_remote() */
     bool is_synced;         /* model_write.is_synced */
     bool is_local;          /* this node is the only replica of all mutations */

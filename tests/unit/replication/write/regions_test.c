@@ -1,6 +1,6 @@
 /* Tests writes across data centres in the simulated cluster: forwarding, custody of a client's
- * remote copies, and the reported lag. Guards against a write that crosses once for each replica, an
- * acknowledgment that no replica gave, and a data centre that misses a write unnoticed. */
+ * remote copies, and the reported lag. Guards against a write that crosses once for each replica,
+ * an acknowledgment that no replica gave, and a data centre that misses a write unnoticed. */
 #include "tests/unit/replication/write/write_lib.h"
 
 #include "base/consistency.h"
@@ -93,17 +93,23 @@ TEST_LOOP(write_crosses_once, 0, 2 * BASE_COUNT(levels))
     wt_end();
 }
 
-TEST(accept_crosses_once)
+/* The value crosses for its ACCEPT and for its write to a majority, but not for that at the
+ * level. */
+TEST(conditional_write_crosses_twice)
 {
     struct wt_write t;
     begin(NULL);
 
     wt_init_if_not_exists(&t, 0, 1, value);
+    t.write.spec.consistency = BASE_CL_LOCAL_QUORUM;
     wt_begin(&t, 0);
     ck_assert_int_eq(wt_finish(&t), BASE_OK);
     wt_write_fini(&t);
 
     ck_assert_uint_eq(w.net.bytes_by_verb[REPL_VERB_PAXOS_ACCEPT] / VALUE_LEN, 2);
+    cluster_run(&w, 10 * CLUSTER_S);
+    ck_assert_uint_eq(w.net.bytes_by_verb[REPL_VERB_FORWARD] / VALUE_LEN, 2);
+    ck_assert_uint_eq(count_copies(1), MEMBERS);
     wt_end();
 }
 
@@ -154,8 +160,8 @@ TEST(lost_bodies_are_sent_directly)
 
 TEST_GROUP(.name = "custody");
 
-/* Nothing that the client sends reaches dc2, and it is killed as soon as it has its response. In the
- * second half of the cases, no member gets its CUSTODY either. */
+/* Nothing that the client sends reaches dc2, and it is killed as soon as it has its response. In
+ * the second half of the cases, no member gets its CUSTODY either. */
 TEST_LOOP(killed_client_loses_nothing, 0, 8)
 {
     begin(NULL);
@@ -169,6 +175,26 @@ TEST_LOOP(killed_client_loses_nothing, 0, 8)
     for (size_t remote = 1; remote < MEMBERS; remote += 2)
         ck_assert_int_eq(wt_get(remote, 1, 1)[0], 'x');
     assert_nothing_in_flight();
+    wt_end();
+}
+
+/* Only the custodian remembers the other data centre, because a majority has written the value. */
+TEST(killed_client_loses_no_conditional_write)
+{
+    struct wt_write t;
+    begin(NULL);
+    cut_from_dc2(CLIENT);
+
+    wt_init_if_not_exists(&t, CLIENT, 1, value);
+    t.write.spec.consistency = BASE_CL_LOCAL_QUORUM;
+    t.write.spec.local_serial = true;
+    wt_begin(&t, CLIENT);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+    cluster_node_kill(&w.nodes[CLIENT], false);
+    cluster_run(&w, 10 * CLUSTER_S);
+
+    ck_assert_uint_eq(count_copies(1), MEMBERS);
     wt_end();
 }
 
