@@ -70,6 +70,7 @@ libreplication_la_SOURCES = \
 	replication/metadata/apply.c \
 	replication/metadata/client_reports.c \
 	replication/metadata/snapshot.c \
+	replication/metadata/confinement.c \
 	replication/metadata/coordinator_only.c \
 	replication/metadata/discovery.c \
 	replication/metadata/divergence.c \

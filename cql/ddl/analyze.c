@@ -286,6 +286,12 @@ static int alter_keyspace(struct cqli_analysis *a, const struct model_keyspace *
     a->out->nothing = rc == BASE_OK && keyspace->durable_writes == old->durable_writes &&
                       keyspace->grows == old->grows &&
                       model_options_equal(&keyspace->replication, &old->replication);
+
+    /* A node may have formatted its ALTER of a keyspace that grows before the keyspace was confined
+     * to its data centres. SimpleStrategy would spread it again. */
+    a->out->nothing |= rc == BASE_OK && a->context->internal && old->grows &&
+                       model_options_get(&keyspace->replication, "replication_factor").len &&
+                       !model_options_get(&old->replication, "replication_factor").len;
     return rc;
 }
 

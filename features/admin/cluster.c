@@ -520,6 +520,10 @@ static int put_warnings(struct admini_call *call)
 
         const struct model_table *head =
             model_schema_table(call->schema, keyspace->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD));
+        if (backup_replication_put_dc_warning(keyspace, head != NULL, &topology, &text) != BASE_OK)
+            return base_err_no_memory(call->err, NULL);
+        put_warning(call, keyspace->name, &text);
+
         if (head && model_is_database_unchecked(head->options.comment) &&
             base_buf_printf(&text,
                             "the database of keyspace %.*s may have lost pages in a quorum "

@@ -8,8 +8,9 @@
  *  2. system_auth, and the default keyspace of a store that has reached a cluster, have one replica
  *     per member, up to three, until a user sets their replication (model_keyspace.grows). The
  *     count is per data centre if there are several data centres or racks, and for system_auth also
- *     if any keyspace uses NetworkTopologyStrategy. All nodes maintain this. The first members act
- *     at once, and the others later if the change is still needed.
+ *     if any keyspace uses NetworkTopologyStrategy. Only system_auth enters a data centre that its
+ *     replication does not name. All nodes maintain this. The first members act at once, and the
+ *     others later if the change is still needed.
  *  3. The work runs in the background. A statement that fails, for example without a majority, is
  *     retried with exponential backoff for as long as the node runs. */
 #include "base/log.h"
@@ -161,17 +162,22 @@ static unsigned count_replicas(const struct ring_state *ring, const struct base_
     return n;
 }
 
+/* Returns the value of the replication option `key`, which is empty if it is absent. */
+static struct base_slice get_option(const struct model_keyspace *keyspace, struct base_slice key)
+{
+    for (size_t i = 0; i < keyspace->replication.count; i++)
+        if (base_slice_equal(keyspace->replication.items[i].key, key))
+            return keyspace->replication.items[i].value;
+    return (struct base_slice){0};
+}
+
 /* Returns true if the replication option `key` already has the value `replicas`. */
 static bool has_replication_factor(const struct model_keyspace *keyspace, struct base_slice key,
                                    unsigned replicas)
 {
-    for (size_t i = 0; i < keyspace->replication.count; i++) {
-        char text[12];
-        snprintf(text, sizeof text, "%u", replicas);
-        if (base_slice_equal(keyspace->replication.items[i].key, key))
-            return base_slice_equal(keyspace->replication.items[i].value, base_slice_str(text));
-    }
-    return false;
+    char text[12];
+    snprintf(text, sizeof text, "%u", replicas);
+    return base_slice_equal(get_option(keyspace, key), base_slice_str(text));
 }
 
 /* Writes the ALTER KEYSPACE that a keyspace that grows needs to `text`. Returns false if there is
@@ -205,10 +211,10 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
 
     size_t dcs = 0;
     for (size_t i = 0; by_dc && i < ring->member_count && len > 0 && (size_t)len < size; i++) {
-        if (!is_first_of_dc(ring, i) ||
-            base_slice_equal(ring->members[i].dc, BASE_SLICE_LIT("class")))
-            continue;
         struct base_slice dc = ring->members[i].dc;
+        if (!is_first_of_dc(ring, i) || base_slice_equal(dc, BASE_SLICE_LIT("class")) ||
+            (was_by_dc && !is_auth && !get_option(keyspace, dc).len))
+            continue;
         unsigned n = count_replicas(ring, &dc);
         differs |= !has_replication_factor(keyspace, dc, n);
         dcs++;
@@ -220,7 +226,7 @@ static bool format_alter(const struct repl *repl, const struct model_keyspace *k
         differs = n && !has_replication_factor(keyspace, BASE_SLICE_LIT("replication_factor"), n);
         len += snprintf(text + len, size - (size_t)len, ", 'replication_factor': %u", n);
     }
-    differs |= by_dc && (!was_by_dc || keyspace->replication.count != dcs + 1);
+    differs |= dcs && (!was_by_dc || keyspace->replication.count != dcs + 1);
 
     if (len <= 0 || (size_t)len + 2 > size)
         /* The statement does not fit, which takes hundreds of data centres. The operator then has

@@ -568,7 +568,7 @@ static void step_as_non_member(struct repl *repl)
         }
         if (repl->config.replace.len)
             replace(repl);
-        else if (acquire_address(repl, -1))
+        else if (acquire_address(repl, -1) && !repli_join_confine_keyspace(repl))
             propose_own_change(repl, RING_CHANGE_JOIN);
     }
 }

@@ -138,6 +138,13 @@ void repli_discovery_report_degraded(const struct repl *repl, struct base_degrad
 BASE_MUST int repli_discovery_check_no_rival(const struct repl *repl, struct base_err *err);
 /* Refuses this node, and returns true, if the reply came from another address with this host ID. */
 bool repli_join_refuse_if_copy(struct repl *repl, int rc, const struct base_message *reply);
+/* If this node would be the first of its data centre, proposes to keep one keyspace out of it and
+ * returns true. Another step follows the proposal. Also returns true after refusing the node,
+ * and false if it may join. */
+bool repli_join_confine_keyspace(struct repl *repl);
+/* Like repli_topology_propose(), but alters a keyspace. `keyspace` is borrowed during the call. */
+void repli_topology_alter_keyspace(struct repl *repl, struct repli_topology_proposal *topology,
+                                   const struct model_keyspace *keyspace);
 /* Returns true if this node is a member and is not suspected of being a copy of a running one. */
 bool repli_join_owns_host_id(const struct repl *repl);
 /* Arms or disarms the timer of membership_monitor.c. Call when the ring has changed. */

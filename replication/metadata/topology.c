@@ -1,5 +1,6 @@
 /* Topology changes that a node proposes on its own initiative. Wraps a ring change in a metadata
  * log proposal. */
+#include "replication/metadata/join_private.h"
 #include "replication/metadata/metadata_private.h"
 
 #define CHANGE_SIZE_MAX ((size_t)4 << 20)
@@ -34,6 +35,22 @@ void repli_topology_propose(struct repl *repl, struct repli_topology_proposal *t
     }
     t->change.outcome.rc = base_err_explain(&t->change.outcome.err, rc, "membership change");
     on_change_done(&t->change);
+}
+
+void repli_topology_alter_keyspace(struct repl *repl, struct repli_topology_proposal *t,
+                                   const struct model_keyspace *keyspace)
+{
+    BASE_ASSERT(t->done && !t->pending);
+    t->repl = repl;
+    t->pending = true;
+
+    /* The change is read only while it is submitted, because nobody awaits schema agreement. */
+    t->log_change = (struct model_change){.kind = MODEL_CHANGE_KEYSPACE_ALTER,
+                                          .expected_epoch = repl_epoch(repl),
+                                          .keyspace = keyspace->name,
+                                          .keyspace_new = keyspace};
+    t->change = (struct repl_change){.change = &t->log_change, .done = on_change_done, .ctx = t};
+    repli_change_submit(repl, &t->change);
 }
 
 void repli_topology_close(struct repl *repl, struct repli_topology_proposal *t)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/container/compare.h"
+#include "base/quote.h"
 #include "cql/ddl/describe.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
@@ -143,4 +144,42 @@ int backup_replication_put_warning(const struct model_keyspace *keyspace,
 
     base_arena_fini(&arena);
     return rc;
+}
+
+int backup_replication_put_dc_warning(const struct model_keyspace *keyspace, bool has_database,
+                                      const struct backup_topology *topology, struct base_buf *out)
+{
+    const struct model_options *options = &keyspace->replication;
+    if (topology->dc_count < 2 || model_keyspace_is_diagnostic(keyspace->name))
+        return BASE_OK;
+    if (base_slice_equal(model_options_get(options, "class"), BASE_SLICE_LIT("SimpleStrategy")))
+        return keyspace->grows ? BASE_OK
+                               : base_buf_printf(out,
+                                                 "keyspace %.*s has SimpleStrategy, which scatters "
+                                                 "its replicas over all data centres; alter it to "
+                                                 "NetworkTopologyStrategy, and name those it needs",
+                                                 BASE_SLICE_ARG(keyspace->name));
+
+    struct model_option used[3];
+    size_t count = 0;
+    for (size_t i = 0; i < options->count && count < BASE_COUNT(used); i++)
+        if (!base_slice_equal(options->items[i].key, CLASS_KEY) &&
+            !base_slice_equal(options->items[i].value, BASE_SLICE_LIT("0")))
+            used[count++] = options->items[i];
+    if (!has_database || count != 2 || !base_slice_equal(used[0].value, used[1].value))
+        return BASE_OK;
+
+    struct base_slice third = BASE_SLICE_LIT("THIRD_DC");
+    for (const struct cql_datacenter *dc = topology->dcs; dc < topology->dcs + topology->dc_count;
+         dc++)
+        if (!base_slice_equal(dc->name, used[0].key) && !base_slice_equal(dc->name, used[1].key))
+            third = dc->name;
+    return base_buf_printf(
+        out,
+        "the ordinary tables of keyspace %.*s lose their majority and stop if either of its two "
+        "data centres is lost; a layout with a third survives the loss of any one: "
+        "{'class': 'NetworkTopologyStrategy', %s: %.*s, %s: %.*s, %s: 1}. Without a third, give "
+        "the main one more replicas than the other",
+        BASE_SLICE_ARG(keyspace->name), base_quote(used[0].key).text, BASE_SLICE_ARG(used[0].value),
+        base_quote(used[1].key).text, BASE_SLICE_ARG(used[1].value), base_quote(third).text);
 }

@@ -41,6 +41,13 @@ bool backup_replication_is_default(const struct model_keyspace *keyspace, size_t
 BASE_MUST int backup_replication_put_warning(const struct model_keyspace *keyspace,
                                              const struct backup_topology *topology,
                                              struct base_buf *out);
+/* Appends a warning, with a better layout, if the keyspace has SimpleStrategy among several data
+ * centres, or has a replicated database (`has_database`) and the same factor in exactly two.
+ * Otherwise appends nothing. May fail with NOMEM or LIMIT. */
+BASE_MUST int backup_replication_put_dc_warning(const struct model_keyspace *keyspace,
+                                                bool has_database,
+                                                const struct backup_topology *topology,
+                                                struct base_buf *out);
 
 /* Ends a message that reports the replication of a new keyspace. */
 #define BACKUP_REPLICATION_ADVICE                                                                  \

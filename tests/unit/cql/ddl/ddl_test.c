@@ -44,6 +44,31 @@ TEST(keyspaces)
     must("ALTER KEYSPACE IF EXISTS lab WITH durable_writes = true");
 }
 
+/* A node's own ALTER is analyzed again if another change, such as a confinement, comes first. */
+TEST(growth_does_not_undo_confinement)
+{
+    struct cql_statement *statement;
+    must("CREATE KEYSPACE lab WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 1}");
+    struct model_keyspace growing = *model_schema_keyspace(schema, S("lab"));
+    growing.grows = true;
+    ddl.change.kind = MODEL_CHANGE_KEYSPACE_ALTER;
+    ddl.change.expected_epoch = schema->epoch;
+    ddl.change.keyspace_new = &growing;
+    ck_ok(finish(BASE_OK), err);
+
+    ck_ok(cql_parse(&arena,
+                    S("ALTER KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
+                      "'replication_factor': 3}"),
+                    &statement, &err),
+          err);
+    for (int is_internal = 0; is_internal < 2; is_internal++) {
+        struct cql_context at = context();
+        at.internal = is_internal;
+        ck_ok(cql_analyze_ddl(&arena, statement, &at, &ddl, &err), err);
+        ck_assert_int_eq(ddl.nothing, is_internal);
+    }
+}
+
 TEST(keyspaces_that_are_refused)
 {
     static const struct {

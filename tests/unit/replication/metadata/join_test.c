@@ -692,3 +692,60 @@ TEST(idle_coordinator_only_node_sees_restart)
     ck_assert_uint_eq(lw.w.net.by_verb[REPL_VERB_LIVENESS], asked);
     log_world_end();
 }
+
+static void create_keyspace(const char *name, const char *class)
+{
+    const struct model_option options[] = {
+        {BASE_SLICE_LIT("class"), base_slice_str(class)},
+        {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("2")}};
+    const struct model_keyspace ks = {.name = base_slice_str(name), .replication = {options, 2}};
+    log_run_until_even(5 * CLUSTER_S);
+    struct log_change *c =
+        log_change(0, &(struct model_change){.kind = MODEL_CHANGE_KEYSPACE_CREATE,
+                                             .expected_epoch = log_epoch(0),
+                                             .keyspace = ks.name,
+                                             .keyspace_new = &ks});
+    log_run_until_done(c);
+    ck_assert_int_eq(c->change.outcome.rc, BASE_OK);
+}
+
+static bool has_replica_in_dc2(const char *keyspace)
+{
+    const struct ring_placement *p = repl_placement(lw.w.nodes[0].repl, base_slice_str(keyspace));
+    for (const struct ring_range *r = p->ranges; r < p->ranges + p->range_count; r++)
+        for (size_t i = 0; i < r->write.count; i++)
+            if (base_slice_equal(p->state->members[r->write.members[i]].dc, BASE_SLICE_LIT("dc2")))
+                return true;
+    return false;
+}
+
+/* Node i is in data centre 1 + i % 3. With several racks, the rows also move within the first. */
+TEST_LOOP(keyspaces_stay_out_of_a_new_data_centre, 0, 6)
+{
+    struct cluster_options o = options(7, 1);
+    o.dcs = 3;
+    o.racks = 1 + (unsigned)_i % 2;
+    o.seed = (uint64_t)_i + 1;
+    log_world_begin(&o, false);
+    for (size_t i = 0; i < 7; i += 3)
+        log_start(i);
+    log_run_until_all_serve(30 * CLUSTER_S);
+    create_table_with_factor(0, "2");
+    create_keyspace("everywhere", "NetworkTopologyStrategy");
+    create_keyspace("system_auth", "SimpleStrategy");
+
+    log_start(1);
+    log_start(4);
+    for (const uint64_t end_ns = lw.w.now_ns + 20 * CLUSTER_S; lw.w.now_ns < end_ns;) {
+        cluster_step(&lw.w);
+        ck_assert(!has_replica_in_dc2("lab") && !has_replica_in_dc2("everywhere"));
+    }
+    log_run_until_all_serve(30 * CLUSTER_S);
+    ck_assert(has_replica_in_dc2("system_auth"));
+    ck_assert_uint_eq(repl_placement(lw.w.nodes[0].repl, BASE_SLICE_LIT("lab"))->rf_total, 2);
+
+    create_keyspace("scattered", "SimpleStrategy");
+    log_start(2);
+    log_expect_refused(2, "keyspace scattered has SimpleStrategy");
+    log_world_end();
+}
