@@ -12,6 +12,8 @@ libreplication_la_SOURCES = \
 	replication/core/addresses.c \
 	replication/core/addresses.h \
 	replication/core/admission.c \
+	replication/core/advice.c \
+	replication/core/advice.h \
 	replication/core/consistency.c \
 	replication/core/core.h \
 	replication/core/events.c \
@@ -103,6 +105,7 @@ libreplication_la_SOURCES = \
 	replication/paxos/paxos.h \
 	replication/paxos/paxos_private.h \
 	replication/paxos/proposer.c \
+	replication/paxos/probe.c \
 	replication/paxos/prune.c \
 	replication/paxos/recovery.c \
 	replication/paxos/resolution.c \

@@ -1,6 +1,7 @@
 /* Predicts whether a write would be rejected as unavailable, by the same rules as the write
  * coordinator and the Paxos proposer, but without sending anything to replicas. */
 #include "base/consistency.h"
+#include "replication/core/advice.h"
 #include "replication/core/core.h"
 #include "replication/metadata/metadata.h"
 #include "replication/replication.h"
@@ -43,7 +44,9 @@ static int check_replicas(struct repl *repl, struct repl_availability *check)
                                true, &check->outcome);
     check->all_ranges = rc == BASE_OK && check->check_all_ranges &&
                         are_all_ranges_available(repl, &need, placement);
-    return rc;
+    return is_plain ? repli_advise_local_level(repl, check->keyspace, NULL, check->consistency, rc,
+                                               &check->outcome.err)
+                    : rc;
 }
 
 /* Returns true while a coordinator-only node is fetching the members' liveness again. Such a node

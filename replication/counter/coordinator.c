@@ -18,6 +18,7 @@
 #include "base/consistency.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
+#include "replication/core/advice.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
@@ -180,7 +181,9 @@ int repli_counter_find_leader(struct repl *repl, struct base_slice mutation, int
         return base_err_no_memory(&outcome->err, "write");
     const struct ring_range *range = ring_placement_find(placement, model_token_get(m->pkey.data));
     BASE_TRY(repli_get_requirement(repl, placement, consistency, true, &need, &outcome->err));
-    BASE_TRY(repli_check_alive(repl, &need, placement, range, true, outcome));
+    const int rc = repli_check_alive(repl, &need, placement, range, true, outcome);
+    BASE_TRY(
+        repli_advise_local_level(repl, table->keyspace, table, consistency, rc, &outcome->err));
 
     *leader = choose_leader(repl, placement, range, &need, failed);
     if (*leader >= 0)

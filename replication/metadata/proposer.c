@@ -171,11 +171,12 @@ void repli_proposer_describe_failure(struct repl *repl, const struct repli_propo
                                    "timed out because of concurrent changes to the metadata log; "
                                    "nothing was changed, try again");
     else
-        outcome->rc =
-            base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
-                         "a schema or membership change requires a majority (%zu of %zu) "
-                         "of the metadata log's voters; not responding: %s",
-                         majority, voters, p->silent_addresses[0] ? p->silent_addresses : "none");
+        outcome->rc = base_err_set(
+            &outcome->err, BASE_E_UNAVAILABLE,
+            "a schema or membership change requires a majority (%zu of %zu) "
+            "of the metadata log's voters; not responding: %s. Nothing was changed; "
+            "start them, or run `ringlet cluster recover` if they are permanently lost",
+            majority, voters, p->silent_addresses[0] ? p->silent_addresses : "none");
 }
 
 /* Phases. */

@@ -220,6 +220,7 @@ static void paxos_close(struct repl *repl)
         return;
     repli_proposals_close(repl);
     repli_transactions_close(repl);
+    repli_probes_close(repl);
     repli_paxos_notify_close(repl);
     repli_paxos_recovery_close(repl);
     repli_timer_disarm(repl, &subsystem->load_retry_timer);

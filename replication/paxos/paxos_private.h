@@ -214,8 +214,9 @@ struct repli_paxos {
     } queues[REPLI_PAXOS_QUEUES];
     LIST_HEAD(, repli_txn) transactions; /* in progress (transaction.c) */
     size_t transaction_count;
-    uint64_t series_until_ns; /* a transaction that begins earlier continues a series */
-    uint64_t last_ballot;     /* the highest ballot that this node has picked as a proposer */
+    LIST_HEAD(, repli_probe) probes; /* at most one for each member (probe.c) */
+    uint64_t series_until_ns;        /* a transaction that begins earlier continues a series */
+    uint64_t last_ballot; /* the highest ballot that this node has picked as a proposer */
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;
@@ -484,7 +485,8 @@ struct repli_vote {
     struct base_uuid host_id;
     uint16_t member; /* index in the placement's ring snapshot */
     enum repli_vote_state state;
-    bool is_full; /* it has FAILED because the replica's disk is full */
+    bool is_full;      /* it has FAILED because the replica's disk is full */
+    bool is_reachable; /* used only within repli_round_is_cut_off() */
     struct base_buf response;
     struct repli_promise promise; /* borrows from `response` */
 };
@@ -544,6 +546,12 @@ BASE_MUST int repli_round_plan(struct repl *repl, struct repli_round *round,
  * reason other than the round's own table. The round's planning may have failed. */
 const char *repli_round_advise(const struct repl *repl, const struct repli_round *round, int rc,
                                bool needs_serial);
+/* Returns whether the round's majority spans data centres, and too many of its replicas are down or
+ * have missed a probe (probe.c). If so, sets the replica counts of `outcome`. Also starts probing
+ * the replicas in other data centres, so that a later call knows about them. */
+bool repli_round_is_cut_off(struct repl *repl, struct repli_round *round,
+                            struct repl_outcome *outcome);
+void repli_probes_close(struct repl *repl);
 /* Returns whether full disks keep the current phase from reaching a majority, and if so names one
  * such replica in `outcome`. */
 bool repli_round_lacks_space(struct repl *repl, struct repli_round *r,

@@ -5,6 +5,7 @@
  * data centre. A pending range needs a majority of both the old and the new replicas. */
 #include "base/consistency.h"
 #include "model/row/read.h"
+#include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/core/forward.h"
 #include "replication/core/reservations.h"
@@ -150,7 +151,8 @@ const char *repli_round_advise(const struct repl *repl, const struct repli_round
 
     if ((rc != BASE_E_UNAVAILABLE && rc != BASE_E_TIMEOUT && rc != BASE_E_BUSY) || !r->placement ||
         r->serial.local_only || !repli_spans_dcs(r->placement, &r->range->write) ||
-        base_slice_equal(r->table->keyspace, BASE_SLICE_LIT("system_auth")))
+        base_slice_equal(r->table->keyspace, BASE_SLICE_LIT("system_auth")) ||
+        model_is_database_table(r->table->name))
         return "";
     if (repli_get_requirement(repl, r->placement, BASE_CL_LOCAL_SERIAL, false, &local, NULL) !=
             BASE_OK ||

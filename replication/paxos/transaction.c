@@ -42,6 +42,7 @@
 /* The number of partitions that may await a majority at once. More would exhaust the acceptors'
  * admission limits and delay other requests. */
 #define OPEN_PARTS_MAX 256u
+#define CHECKS_PER_TIMEOUT 4u /* see arm_deadline() */
 /* A transaction that starts so soon after the previous commit belongs to a series. */
 #define SERIES_GAP_NS UINT64_C(2000000)
 
@@ -160,6 +161,28 @@ void repli_txn_fail(struct repli_txn *t, int rc, const char *text)
     repli_txn_end(t, rc);
 }
 
+/* Fails a client's transaction and returns true if it needs a data centre that cannot be reached,
+ * because a busy timeout is meant only for rivals.  */
+static bool fail_if_cut_off(struct repli_txn *t)
+{
+    for (size_t i = 0; t->client && i < t->part_count; i++) {
+        if (!repli_round_is_cut_off(t->repl, &t->parts[i].round, &t->client->outcome))
+            continue;
+
+        repli_txn_fail(t, t->may_be_accepted ? BASE_E_TIMEOUT : BASE_E_UNAVAILABLE,
+                       "Cannot achieve consistency level SERIAL: too few replicas respond");
+        return true;
+    }
+    return false;
+}
+
+/* Arms the timer for the deadline, or for the next check of the replicas if that comes first. */
+static void arm_deadline(struct repli_txn *t)
+{
+    const uint64_t check_ns = repli_now(t->repl) + t->timeout_ns / CHECKS_PER_TIMEOUT;
+    repli_timer_arm(t->repl, &t->deadline, check_ns < t->deadline_ns ? check_ns : t->deadline_ns);
+}
+
 static void on_deadline(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, deadline);
@@ -167,8 +190,10 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
         if (t->parts[i].round.deadline_ns > t->deadline_ns)
             t->deadline_ns = t->parts[i].round.deadline_ns;
 
+    if (t->phase != PHASE_PAUSED && fail_if_cut_off(t))
+        return;
     if (t->deadline_ns > repli_now(repl) && t->phase != PHASE_PAUSED)
-        repli_timer_arm(repl, timer, t->deadline_ns);
+        arm_deadline(t);
     else if (t->memory.is_waiting)
         repli_txn_fail(t, BASE_E_OVERLOADED, REPLI_NO_READ_MEMORY);
     else if (t->client && t->client->spec->wait_ns && !t->may_be_accepted)
@@ -759,7 +784,7 @@ void repli_txn_set_timeout(struct repli_txn *t, uint64_t timeout_ns, uint64_t wa
     t->started_ns = repli_now(t->repl);
     t->propose_by_ns = t->deadline_ns =
         t->started_ns + t->timeout_ns + wait_ns + get_extra_time_ns(t);
-    repli_timer_arm(t->repl, &t->deadline, t->deadline_ns);
+    arm_deadline(t);
 }
 
 void repli_transactions_close(struct repl *repl)

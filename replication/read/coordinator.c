@@ -31,6 +31,7 @@
 #include "model/type/key.h"
 
 #include "base/consistency.h"
+#include "replication/core/advice.h"
 #include "replication/core/reservations.h"
 #include "replication/read/read.h"
 #include "replication/read/read_private.h"
@@ -113,8 +114,11 @@ static void page_end(struct read_state *s, int rc)
     repli_timer_disarm(repl, &s->timer);
     s->waiting = false;
 
-    if (is_client_read(read))
+    if (is_client_read(read)) {
         record_outcome_stats(repl, s, rc);
+        (void)repli_advise_local_level(repl, read->table->keyspace, read->table, read->consistency,
+                                       rc, &read->outcome.err);
+    }
     read->outcome.rc = rc;
     base_trace(repl->ports.log, "read: %s, %zu bytes%s", base_err_describe(rc), read->page.len,
                read->more ? ", more pages follow" : "");

@@ -23,6 +23,7 @@
  *     other data centres: a batchlog endpoint, a custodian (custody.c) or the holder of a hint. */
 #include "base/consistency.h"
 #include "base/log.h"
+#include "replication/core/advice.h"
 #include "replication/core/forward.h"
 #include "replication/core/request_counts.h"
 #include "replication/gossip/gossip.h"
@@ -225,6 +226,8 @@ static void complete_write(struct repl *repl, struct repli_write_op *op, int rc,
         repli_write_set_error_message(repl, op, outcome, rc);
     else if (rc != BASE_OK && outcome->err.code == BASE_OK)
         (void)base_err_explain(&outcome->err, rc, "write");
+    if (rc != BASE_OK && !op->is_committed && !op->deliver_or_hint)
+        repli_advise_write(repl, write, rc);
 
     if (op->is_counter_leader) {
         outcome->write_type = REPL_WRITE_COUNTER;
@@ -785,8 +788,10 @@ void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
     if (write->outcome.err.code == BASE_OK)
         (void)base_err_explain(&write->outcome.err, rc, "write");
     write->outcome.rc = rc;
-    if (rc == BASE_E_UNAVAILABLE)
+    if (rc == BASE_E_UNAVAILABLE) {
         repl_count_write(repl, rc, false, 0);
+        repli_advise_write(repl, write, rc);
+    }
     write->done(write);
 }
 

@@ -60,10 +60,12 @@ bool pagesi_should_retry(struct pagesi_head *head, struct pagesi_retry *retry, i
                                  ? head->store->deadline_ns
                                  : pagesi_now_ns(config) + config->limits->retry_ns;
     if (!head->retries || pagesi_now_ns(config) > retry->deadline_ns) {
-        *rc = base_err_set(err, BASE_E_UNAVAILABLE,
-                           "requests to the cluster keep failing; check its nodes and their disks, "
-                           "and try again (the last request reported: %s)",
-                           base_err_message(err, *rc));
+        *rc =
+            base_err_set(err, BASE_E_UNAVAILABLE,
+                         "requests to the cluster keep failing; ordinary tables need a majority of "
+                         "their replicas across all data centres, so check the nodes and their "
+                         "disks, and try again (the last request reported: %s)",
+                         base_err_message(err, *rc));
         return false;
     }
 

@@ -457,12 +457,23 @@ static void cut_between_dcs(void)
             cluster_link(&w, from, to)->blocked = from % 2 != to % 2;
 }
 
+/* A heartbeat that crosses a blocked link late postpones this. */
+static bool is_second_dc_down(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    for (size_t remote = 1; remote < world->node_count; remote += 2)
+        if (repl_is_alive(world->nodes[0].repl, world->nodes[remote].host_id))
+            return false;
+    return true;
+}
+
 /* Nodes 0, 2 and 4 are in the first data centre. */
 TEST_LOOP(local_serial_needs_only_its_data_centre, 0, 6)
 {
     start_cluster((struct wt_options){.nodes = 6, .dcs = 2, .rf = 3, .seed = (uint64_t)_i + 1});
     cut_between_dcs();
     cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert(cluster_run_until(&w, is_second_dc_down, NULL, 120 * CLUSTER_S));
     begin(make(jobs, 0, 0, 4, 1));
     ck_assert_int_eq(finish(jobs), BASE_E_UNAVAILABLE);
     ck_assert_ptr_nonnull(
@@ -482,6 +493,45 @@ TEST_LOOP(local_serial_needs_only_its_data_centre, 0, 6)
     make(jobs, 2, 0, 4, 1)->spec.local_serial = true;
     run_ok(jobs);
     ck_assert(jobs->lowest == 1 || jobs->lowest == 2);
+    wt_end();
+}
+
+/* The failure detector has not noticed the loss yet, and the busy timeout is long. */
+TEST_LOOP(lost_data_centre_ends_the_wait, 0, 2)
+{
+    start_cluster((struct wt_options){.nodes = 6, .dcs = 2, .rf = 3});
+    cut_between_dcs();
+    for (size_t remote = 1; _i && remote < 6; remote += 2)
+        cluster_node_kill(&w.nodes[remote], false);
+
+    const uint64_t began_ns = w.now_ns;
+    make(jobs, 0, 0, 2, 1)->spec.wait_ns = 60 * CLUSTER_S;
+    begin(jobs);
+    ck_assert_int_eq(finish(jobs), BASE_E_UNAVAILABLE);
+    ck_assert_uint_lt(w.now_ns - began_ns, 3 * CLUSTER_S);
+    ck_assert_ptr_nonnull(strstr(jobs->transaction.outcome.err.text, "use LOCAL_SERIAL"));
+
+    cluster_heal_links(&w);
+    for (size_t remote = 1; _i && remote < 6; remote += 2)
+        wt_start(remote);
+    wt_settle();
+    run_ok(make(jobs, 0, 0, 2, 1));
+    wt_end();
+}
+
+/* Probes do not end the wait while the reachable data centres have a majority. */
+TEST(wait_for_a_rival_outlasts_a_lost_minority)
+{
+    start_cluster((struct wt_options){.nodes = 3, .dcs = 3, .rf = 1});
+    wt_isolate(2, true);
+    make(jobs, 0, 0, 2, 1)->spec.wait_ns = 60 * CLUSTER_S;
+
+    /* Only the PREPAREs go unanswered, as if they waited for a rival. */
+    w.options.lost_verb = REPL_VERB_PAXOS_PREPARE;
+    begin(jobs);
+    cluster_run(&w, 50 * CLUSTER_S);
+    ck_assert(!jobs->done);
+    ck_assert_int_eq(finish(jobs), BASE_E_BUSY);
     wt_end();
 }
 

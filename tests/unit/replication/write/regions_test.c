@@ -396,3 +396,35 @@ TEST_LOOP(missed_write_asks_for_a_repair, 0, 6)
     ck_assert_uint_eq(count_copies(1), MEMBERS);
     wt_end();
 }
+
+TEST_GROUP(.name = "advice");
+
+static void assert_advice(const char *text, bool is_expected)
+{
+    ck_assert_msg((strstr(text, "use LOCAL_QUORUM") != NULL) == is_expected, "%s", text);
+}
+
+/* A silent data centre causes timeouts, and one that is known to be down causes UNAVAILABLE. */
+TEST_LOOP(error_names_the_local_level, 0, 2)
+{
+    struct wt_look look;
+    begin(NULL);
+    if (_i)
+        kill_dc2();
+    else
+        cut_from_dc2(0);
+
+    wt_look_begin(&look, 0, 1, BASE_CL_QUORUM);
+    ck_assert_int_eq(wt_put(0, 1, 1, "v", BASE_CL_EACH_QUORUM),
+                     _i ? BASE_E_UNAVAILABLE : BASE_E_TIMEOUT);
+    assert_advice(wt_outcome.err.text, true);
+    while (!look.done)
+        cluster_step(&w);
+    assert_advice(look.read.outcome.err.text, true);
+
+    block(0, 2);
+    block(0, 4);
+    ck_assert_int_ne(wt_put(0, 1, 1, "v", BASE_CL_LOCAL_QUORUM), BASE_OK);
+    assert_advice(wt_outcome.err.text, false);
+    wt_end();
+}
