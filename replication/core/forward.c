@@ -16,6 +16,7 @@
 #include "ring/members.h"
 
 #define BODY_LEN_MIN 128u /* a shorter body costs less than the further messages */
+#define LARGE_LEN_MIN 32768u
 #define HEADER_LEN_MAX 512u
 #define KEY_LEN 28u /* the caller's host ID and generation, and the id of its request */
 #define HALF_COST 256u
@@ -61,13 +62,24 @@ static void start_as(struct repl *repl, const struct repli_fanout *fanout,
                              fanout->timeout_ns, as, message);
 }
 
+/* Returns how long a member is to wait for the body. The caller must have time left to send it, but
+ * a large body that nobody waits for is not sent again, because its link is probably saturated. */
+static uint64_t get_wait_ns(const struct repli_fanout *fanout)
+{
+    const uint64_t wait_ns = WAIT_NS + fanout->body.len * WAIT_NS_PER_BYTE;
+    if (fanout->is_background && fanout->body.len >= LARGE_LEN_MIN)
+        return fanout->timeout_ns;
+    return wait_ns < fanout->timeout_ns / 3 ? wait_ns : fanout->timeout_ns / 3;
+}
+
 /* Starts `count` calls to the members of one data centre. The members take turns as the relay,
  * which spreads the bytes over their connections. */
 static void start_group(struct repl *repl, const struct repli_fanout *fanout,
                         const struct repli_fanout_call *group, size_t count)
 {
     uint8_t await[1 + BASE_VARINT_LEN_MAX] = {(uint8_t)fanout->verb};
-    const size_t await_len = (size_t)(base_put_varint(await + 1, fanout->body.len) - await);
+    const size_t await_len =
+        (size_t)(base_put_varint(await + 1, get_wait_ns(fanout) / 1000000) - await);
     struct base_buf message;
 
     base_buf_init(&message, SIZE_MAX);
@@ -199,9 +211,10 @@ static void on_half_expired(struct repl *repl, struct repli_timer *timer)
     half_free(repl, half);
 }
 
-/* Returns the half with this key, which is created if necessary. `len` is the length of the body.
- * Returns NULL if the node is overloaded. */
-static struct half *find_or_add_half(struct repl *repl, const uint8_t key[KEY_LEN], size_t len)
+/* Returns the half with this key, which is created if necessary. A new one holds `len` bytes
+ * for `wait_ns`. Returns NULL if the node is overloaded. */
+static struct half *find_or_add_half(struct repl *repl, const uint8_t key[KEY_LEN], size_t len,
+                                     uint64_t wait_ns)
 {
     const uint64_t hash = base_get_le64(key) ^ base_get_le64(key + 12);
     BASE_HASH_FOREACH_MATCH (struct half, half, &repl->forward_halves, hash, by_key)
@@ -218,7 +231,7 @@ static struct half *find_or_add_half(struct repl *repl, const uint8_t key[KEY_LE
     memcpy(half->key, key, KEY_LEN);
     base_buf_init_shared(&half->body, SIZE_MAX / 2);
     base_hash_insert(&repl->forward_halves, &half->by_key, hash);
-    repli_timer_start(repl, &half->timer, on_half_expired, WAIT_NS + len * WAIT_NS_PER_BYTE);
+    repli_timer_start(repl, &half->timer, on_half_expired, wait_ns);
     return half;
 }
 
@@ -240,16 +253,17 @@ static void handle_await(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
     uint8_t verb, key[KEY_LEN];
-    uint64_t len;
+    uint64_t wait_ms;
 
-    if (!base_get_u8(&reader, &verb) || !base_get_varint(&reader, &len) || !is_forwardable(verb) ||
-        len > REPLI_BODY_SIZE_MAX) {
+    if (!base_get_u8(&reader, &verb) || !base_get_varint(&reader, &wait_ms) ||
+        !is_forwardable(verb) || wait_ms > UINT32_MAX) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "the FORWARD_AWAIT request is malformed");
         return;
     }
 
     put_key(key, &in->message, in->message.id);
-    struct half *half = find_or_add_half(repl, key, (size_t)len);
+    const uint64_t wait_ns = wait_ms * 1000000, left_ns = in->deadline_ns - repli_now(repl);
+    struct half *half = find_or_add_half(repl, key, 0, wait_ns < left_ns ? wait_ns : left_ns);
     if (!half) {
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
         return;
@@ -259,10 +273,6 @@ static void handle_await(struct repl *repl, struct repl_inbound *in)
         return;
     }
 
-    /* The caller must have time left to send the body. */
-    const uint64_t due_ns = repli_now(repl) + (in->deadline_ns - repli_now(repl)) / 3;
-    if (due_ns < half->timer.entry.due_ns)
-        repli_timer_arm(repl, &half->timer, due_ns);
     half->in = in;
     join_halves(repl, half);
 }
@@ -271,7 +281,8 @@ static void handle_body(struct repl *repl, struct repl_inbound *in)
 {
     const struct base_slice message = in->message.body;
     const size_t len = message.len > KEY_LEN ? message.len - KEY_LEN : 0;
-    struct half *half = len ? find_or_add_half(repl, message.data, len) : NULL;
+    struct half *half =
+        len ? find_or_add_half(repl, message.data, len, WAIT_NS + len * WAIT_NS_PER_BYTE) : NULL;
 
     const bool is_added = half && half->body.len == 0 &&
                           base_buf_put(&half->body, message.data + KEY_LEN, len) == BASE_OK;

@@ -24,6 +24,7 @@ struct repli_fanout {
     enum repl_verb verb;
     struct base_slice body;
     uint64_t timeout_ns;
+    bool is_background; /* no client waits for the other data centres; false unless it is set */
 };
 /* Prepares a request, with the arguments of repli_call_start() that all its calls share. */
 static inline void repli_fanout_init(struct repli_fanout *fanout, enum repl_verb verb,
@@ -33,6 +34,7 @@ static inline void repli_fanout_init(struct repli_fanout *fanout, enum repl_verb
     fanout->verb = verb;
     fanout->body = body;
     fanout->timeout_ns = timeout_ns;
+    fanout->is_background = false;
 }
 /* Starts `call` to `member` on REPL_LANE_POINT as repli_call_start() does, now or in
  * repli_fanout_flush(). The request is forwarded only if call->bytes holds the body, which must

@@ -85,6 +85,16 @@ void repli_batchlog_schedule_replay(struct repl *repl, struct repli_batchlog_ent
     repli_batchlog_arm_replay_timer(repl);
 }
 
+void repli_batchlog_postpone_replay(struct repl *repl, const uint8_t id[ID_LEN])
+{
+    struct repli_batchlog_entry *entry = find_entry(repl->batchlog, id);
+    if (!entry || !entry->listed || entry->is_postponed)
+        return;
+
+    entry->is_postponed = true;
+    repli_batchlog_schedule_replay(repl, entry);
+}
+
 static struct repli_batchlog_entry *entry_new(struct repl *repl, const uint8_t id[ID_LEN])
 {
     struct repli_batchlog *subsystem = repl->batchlog;

@@ -16,6 +16,7 @@ struct repli_batchlog_entry {
     uint64_t due_ns;        /* when it is replayed */
     uint64_t applied_epoch; /* epoch at which its mutations were written together with it, or 0 */
     bool listed;            /* it is in the replay list */
+    bool is_postponed;      /* its replay has once yielded to that of another member */
     bool stored;            /* the row is in the store */
     bool done;              /* BATCH_DONE has arrived; the entry is to be deleted */
     bool busy;              /* a store operation or a replay is in progress */

@@ -16,7 +16,7 @@
 #include "replication/core/reservations.h"
 #include "replication/core/sync.h"
 #include "replication/replication.h"
-#include "replication/write/write.h"
+#include "replication/write/write_private.h"
 #include "ring/members.h"
 
 #define REPLAYS_MAX 4u
@@ -159,6 +159,7 @@ static void start_replay(struct repl *repl, struct repli_batchlog_entry *entry)
         return;
     }
     base_trace(repl->ports.log, "batchlog: replaying an overdue batch");
+    repli_custody_announce_replay(repl, entry->id);
     repli_batchlog_cancel_replay(repl->batchlog, entry);
     repl->batchlog->replays++;
     entry->busy = true;

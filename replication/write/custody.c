@@ -26,7 +26,7 @@
 /* A silent custodian delays the response by this part of the write timeout. */
 #define TIMEOUT_DIVISOR 16u
 
-enum custody_kind { CUSTODY_WRITE, CUSTODY_STAND_BY, CUSTODY_RELEASE };
+enum custody_kind { CUSTODY_WRITE, CUSTODY_STAND_BY, CUSTODY_RELEASE, CUSTODY_REPLAY };
 
 /* The coordinator. */
 
@@ -87,6 +87,19 @@ void repli_custody_release(struct repl *repl, const struct repli_write_unit *uni
     const uint8_t *end = base_put_varint(body + 1, unit->custody->number);
     repli_send_one_way(repl, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
                        REPL_VERB_CUSTODY, base_slice(body, (size_t)(end - body)));
+}
+
+void repli_custody_announce_replay(struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN])
+{
+    uint8_t body[2 + REPLI_BATCH_ID_LEN] = {CUSTODY_REPLAY};
+    if (!repl->has_several_dcs || !repl_has_feature(repl, REPL_FEATURE_FORWARDING))
+        return;
+
+    memcpy(body + 2, id, REPLI_BATCH_ID_LEN);
+    for (size_t i = 0; i < repl->ring->member_count; i++)
+        if (!repli_is_self(repl, repl->ring->members[i].host_id))
+            repli_send_one_way(repl, repli_member_peer(repl, i), REPL_LANE_GOSSIP,
+                               REPL_VERB_CUSTODY, base_slice(body, sizeof body));
 }
 
 /* The custodian. */
@@ -224,11 +237,13 @@ void repli_custody_handle(struct repl *repl, struct repl_inbound *in)
 
     base_err_clear(&err);
     const bool is_valid =
-        base_get_u8(&reader, &kind) && base_get_varint(&reader, &number) && kind <= CUSTODY_RELEASE;
+        base_get_u8(&reader, &kind) && base_get_varint(&reader, &number) && kind <= CUSTODY_REPLAY;
     struct repli_custody *c = is_valid ? find_custody(repl, in->message.sender, number) : NULL;
 
-    if (!is_valid)
+    if (!is_valid || (kind == CUSTODY_REPLAY && base_reader_left(&reader) != REPLI_BATCH_ID_LEN))
         rc = base_err_set(&err, BASE_E_CORRUPT, "the CUSTODY request is malformed");
+    else if (kind == CUSTODY_REPLAY)
+        repli_batchlog_postpone_replay(repl, reader.next);
     else if (!c && kind != CUSTODY_RELEASE)
         rc = take_custody(repl, in, kind == CUSTODY_STAND_BY, number,
                           base_slice(reader.next, base_reader_left(&reader)), &err);

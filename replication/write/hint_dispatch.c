@@ -39,6 +39,7 @@
 #define MESSAGE_BYTES_MIN (64u * 1024u)
 #define MESSAGE_BYTES_MAX (2u << 20) /* of all passes together */
 #define PAGE_MESSAGES 4u             /* each page costs a sync, and thus a round trip */
+#define REMOTE_NS_PER_BYTE 10000u    /* 100 kB/s */
 #define PAGES_PER_S_MAX 16u
 /* While the node serves clients, the part of the rate above this floor is divided. */
 #define BUSY_FLOOR_BYTES_S (1u << 20)
@@ -454,6 +455,16 @@ static void hinted_call_done(struct repl *repl, struct repli_call *call, int rc,
     step_ended(repl, pass, rc);
 }
 
+/* Returns the timeout of a message of `len` bytes. A hint cannot be divided, so a large one would
+ * block a slow link to another data centre for ever if its time did not grow. */
+static uint64_t get_timeout_ns(const struct repl *repl, const struct repli_hint_host *host,
+                               const struct ring_member *member, size_t len)
+{
+    const uint64_t tries = 1 + (host->fails < 15 ? host->fails : 15);
+    return repl->config.write_timeout_ns +
+           (repli_is_remote(repl, member) ? tries * len * REMOTE_NS_PER_BYTE : 0);
+}
+
 /* Charges the collected step to the throttle, and sends its mutations: some to the host, the others
  * to their current replicas. */
 static void send_step(struct repl *repl, struct repli_hint_pass *pass)
@@ -478,7 +489,8 @@ static void send_step(struct repl *repl, struct repli_hint_pass *pass)
         base_buf_init(&pass->send, SIZE_MAX);
         pass->call.done = hinted_call_done;
         repli_call_start(repl, &pass->call, repli_member_peer(repl, (size_t)member), REPL_LANE_BULK,
-                         REPL_VERB_HINTED, base_buf_view(&body), repl->config.write_timeout_ns);
+                         REPL_VERB_HINTED, base_buf_view(&body),
+                         get_timeout_ns(repl, pass->host, &repl->ring->members[member], body.len));
         base_buf_fini(&body);
     }
 

@@ -267,6 +267,8 @@ bool repli_custody_request(struct repl *repl, struct repli_write_unit *unit,
 /* Releases the custodian that stands by for the unit, if every replica in another data centre has
  * the write or a hint. */
 void repli_custody_release(struct repl *repl, const struct repli_write_unit *unit);
+/* Tells the other members that this one is replaying a batch, if there are several data centres. */
+void repli_custody_announce_replay(struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN]);
 void repli_custody_handle(struct repl *repl, struct repl_inbound *in);
 void repli_custody_drain(struct repl *repl); /* starts the writes that stand by */
 void repli_custody_close(struct repl *repl); /* All writes must have ended. */

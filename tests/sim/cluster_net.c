@@ -372,6 +372,8 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
         return;
     }
     uint64_t delay = held_ns + draw_delay(w, m->from, m->to);
+    if (w->links)
+        delay += message->body.len * cluster_link(w, m->from, m->to)->ns_per_byte;
     if (blocked)
         delay += rng_below(&w->rng, o->late_max_ns + 1);
     in_transit(w, m, delay);

@@ -231,8 +231,9 @@ struct cluster_node {
 
 struct cluster_link {
     bool blocked;
-    bool drops_requests; /* replies pass, as through a firewall that admits no connections */
-    uint32_t slow;       /* delay multiplier; 0 and 1: normal */
+    bool drops_requests;  /* replies pass, as through a firewall that admits no connections */
+    uint32_t ns_per_byte; /* a message takes this much longer for each byte of its body */
+    uint32_t slow;        /* delay multiplier; 0 and 1: normal */
 };
 
 struct cluster_net_stats {

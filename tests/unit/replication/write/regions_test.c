@@ -158,6 +158,35 @@ TEST(lost_bodies_are_sent_directly)
     wt_end();
 }
 
+TEST(large_background_write_is_not_sent_again)
+{
+    static char large[40000];
+    memset(large, 'x', sizeof large - 1);
+    begin(NULL);
+    w.options.lost_verb = REPL_VERB_FORWARD_BODY;
+
+    ck_assert_int_eq(wt_put(0, 1, 1, large, BASE_CL_LOCAL_QUORUM), BASE_OK);
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_uint_eq(w.net.bytes_by_verb[REPL_VERB_WRITE] / (sizeof large - 1), 2);
+    ck_assert_uint_eq(count_copies(1), MEMBERS);
+    wt_end();
+}
+
+/* The hint needs several write timeouts to cross. */
+TEST(large_hint_crosses_a_slow_link)
+{
+    static char large[1000000];
+    memset(large, 'x', sizeof large - 1);
+    begin(NULL);
+    for (size_t remote = 1; remote < MEMBERS; remote += 2)
+        cluster_link(&w, 0, remote)->ns_per_byte = 25000;
+
+    ck_assert_int_eq(wt_put(0, 1, 1, large, BASE_CL_LOCAL_QUORUM), BASE_OK);
+    cluster_run(&w, 150 * CLUSTER_S);
+    ck_assert_uint_eq(wt_stats(0)->hints_dispatched, 3);
+    wt_end();
+}
+
 TEST_GROUP(.name = "custody");
 
 /* Nothing that the client sends reaches dc2, and it is killed as soon as it has its response. In
@@ -258,8 +287,9 @@ TEST(standby_does_not_undo_truncate)
     wt_end();
 }
 
-/* The batchlog completes a logged batch, and only one of its holders replays it. */
-TEST(batch_is_replayed_once)
+/* The batchlog completes a logged batch, and only one of its holders replays it. In the second
+ * case that replay lasts until its timeout. */
+TEST_LOOP(batch_is_replayed_once, 0, 2)
 {
     struct wt_write t;
     begin(NULL);
@@ -274,7 +304,8 @@ TEST(batch_is_replayed_once)
     wt_write_fini(&t);
     cluster_run(&w, 100 * CLUSTER_MS);
     cluster_node_kill(&w.nodes[CLIENT], false);
-    cluster_run(&w, 30 * CLUSTER_S);
+    w.options.lost_verb = _i ? REPL_VERB_WRITE : 0;
+    cluster_run(&w, 60 * CLUSTER_S);
 
     ck_assert_uint_eq(count_copies(1) + count_copies(2), 2 * MEMBERS);
     ck_assert_uint_eq(wt_stats(0)->batches_replayed + wt_stats(2)->batches_replayed +
