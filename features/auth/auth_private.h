@@ -80,6 +80,14 @@ struct authi_role {
 #define AUTHI_ROLE_COLUMNS                                                                         \
     "can_login, is_superuser, salted_hash, WRITETIME(can_login), TTL(can_login)"
 #define AUTHI_ROLE_COLUMN_COUNT 5
+/* A whole row has the name, those columns and, if authi_directory_uses_ids(), three more. */
+#define AUTHI_SELECT_ROLES(more) "SELECT role, " AUTHI_ROLE_COLUMNS more " FROM system_auth.roles"
+#define AUTHI_SELECT_OLD_ROLES AUTHI_SELECT_ROLES("")
+#define AUTHI_SELECT_NEW_ROLES AUTHI_SELECT_ROLES(", id, member_of, member_of_ids")
+#define AUTHI_SELECT_GRANTS                                                                        \
+    "SELECT role, resource, permissions, role_id, resource_id, schema_epoch FROM "                 \
+    "system_auth.role_permissions"
+enum { AUTHI_ID_AT = 1 + AUTHI_ROLE_COLUMN_COUNT, AUTHI_ROW_COLUMN_COUNT = AUTHI_ID_AT + 3 };
 /* Returns false if the name is empty, too long or contains a NUL byte. */
 bool authi_role_name_is_valid(struct base_slice name);
 /* Decodes the row of the role `name`. `values` is NULL if the role has no row. */
@@ -102,6 +110,12 @@ int authi_find_fallback_level(struct node *node, int failed, bool may_be_local, 
 /* A read of one role from its replicas. The caller keeps it until it has finished. */
 struct authi_lookup {
     void (*done)(struct authi_lookup *lookup); /* called only after CQL_PENDING */
+    /* If this is set, `row` receives the role's whole row, or nulls if it has none. With replicas
+     * in several data centres, the role's own grants are read at the same time. The caller must
+     * free both with authi_lookup_end(). */
+    bool keeps_row;
+    struct base_slice row[AUTHI_ROW_COLUMN_COUNT];
+    bool has_grants; /* `grants_query` has them */
     int rc;
     struct base_err err;
     struct authi_role role;
@@ -110,9 +124,11 @@ struct authi_lookup {
     struct node *node;
     int read_consistency; /* the consistency level of the last read */
     uint64_t read_ns;     /* the loop's time at which the read that yielded `role` began */
-    unsigned stale_count;
-    struct node_async query;
+    unsigned stale_count, pending_count;
+    bool has_ids; /* the last read has selected the columns for IDs */
+    struct node_async query, grants_query;
 };
+void authi_lookup_end(struct authi_lookup *lookup);
 /* Starts reading the role `name`. Returns CQL_DONE if the result is available, or CQL_PENDING if
  * lookup->done will be called. */
 enum cql_progress authi_lookup_start(struct authi_lookup *lookup, struct node *node,

@@ -215,6 +215,14 @@ bool authi_directory_has_ids(const struct model_schema *schema)
     return !authi_directory_get_upgrade(schema);
 }
 
+bool authi_directory_uses_ids(struct node *node)
+{
+    struct model_schema *schema = node_schema(node);
+    const bool uses_ids = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
+    model_schema_release(schema);
+    return uses_ids;
+}
+
 struct model_change authi_make_keyspace_id_change(struct node *node,
                                                   const struct model_schema *schema,
                                                   const struct model_keyspace *keyspace,
@@ -230,13 +238,6 @@ struct model_change authi_make_keyspace_id_change(struct node *node,
 
 /* Reading. */
 
-#define SELECT_ROLES(more) "SELECT role, " AUTHI_ROLE_COLUMNS more " FROM system_auth.roles"
-#define SELECT_OLD_ROLES SELECT_ROLES("")
-#define SELECT_NEW_ROLES SELECT_ROLES(", id, member_of, member_of_ids")
-#define SELECT_GRANTS                                                                              \
-    "SELECT role, resource, permissions, role_id, resource_id, schema_epoch FROM "                 \
-    "system_auth.role_permissions"
-enum { ID_AT = 1 + AUTHI_ROLE_COLUMN_COUNT, NEW_ROLE_COLUMN_COUNT = ID_AT + 3 };
 enum { GRANT_COLUMN_COUNT = 6 };
 
 /* Replaces each value that is not null by a copy in the directory's arena. */
@@ -297,16 +298,16 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
         return BASE_OK;
 
     BASE_TRY(copy_values(directory, values, 1));
-    BASE_TRY(copy_values(directory, values + ID_AT + 1, 2));
+    BASE_TRY(copy_values(directory, values + AUTHI_ID_AT + 1, 2));
     struct authi_stored_role stored = {.name = values[0],
                                        .can_login = role.can_login,
                                        .is_superuser = role.is_superuser,
                                        .login_since_us = role.login_since_us};
     /* A role without can_login has expired, although the cell of its ID had no TTL. */
-    if (values[ID_AT].len == sizeof stored.id.bytes && values[1].len) {
-        memcpy(stored.id.bytes, values[ID_AT].data, sizeof stored.id.bytes);
-        stored.member_of = values[ID_AT + 1];
-        stored.member_of_ids = values[ID_AT + 2];
+    if (values[AUTHI_ID_AT].len == sizeof stored.id.bytes && values[1].len) {
+        memcpy(stored.id.bytes, values[AUTHI_ID_AT].data, sizeof stored.id.bytes);
+        stored.member_of = values[AUTHI_ID_AT + 1];
+        stored.member_of_ids = values[AUTHI_ID_AT + 2];
     }
 
     struct base_slice name;
@@ -318,19 +319,20 @@ static int add_role(struct authi_directory_read *read, struct base_slice *values
 
 static int add_roles(struct authi_directory_read *read)
 {
-    struct base_slice values[NEW_ROLE_COLUMN_COUNT] = {{0}};
+    struct base_slice values[AUTHI_ROW_COLUMN_COUNT] = {{0}};
     const struct base_slice default_name = BASE_SLICE_LIT(AUTHI_DEFAULT_ROLE);
     bool lacks_default = read->depth == 0 &&
                          (!read->name_count || authi_directory_read_includes(read, default_name));
     read->wanted_read = count_wanted(read);
     read->depth++;
-    while (
-        node_async_next_row(&read->query, values, read->has_ids ? NEW_ROLE_COLUMN_COUNT : ID_AT)) {
+    while (node_async_next_row(&read->roles_query, values,
+                               read->has_ids ? AUTHI_ROW_COLUMN_COUNT : AUTHI_ID_AT)) {
         lacks_default &= !base_slice_equal(values[0], default_name);
         BASE_TRY(add_role(read, values, true));
     }
     read->lacks_roles = read->wanted_read < count_wanted(read);
-    struct base_slice no_row[NEW_ROLE_COLUMN_COUNT] = {default_name};
+    read->lacks_grants |= read->lacks_roles && read->reads_grants;
+    struct base_slice no_row[AUTHI_ROW_COLUMN_COUNT] = {default_name};
     return lacks_default ? add_role(read, no_row, false) : BASE_OK;
 }
 
@@ -355,11 +357,12 @@ static struct authi_stored_grant decode_grant(const struct base_slice *values)
     return grant;
 }
 
-static int add_grants(struct authi_directory_read *read)
+static int add_grants(struct authi_directory_read *read, struct node_async *query)
 {
     struct base_slice values[GRANT_COLUMN_COUNT];
     read->lacks_grants = false;
-    while (node_async_next_row(&read->query, values, BASE_COUNT(values))) {
+    read->grants_read = count_wanted(read);
+    while (node_async_next_row(query, values, BASE_COUNT(values))) {
         BASE_TRY(copy_values(&read->directory, values, BASE_COUNT(values)));
         const struct authi_stored_grant grant = decode_grant(values);
         BASE_TRY(base_buf_put(&read->directory.grant_buf, &grant, sizeof grant));
@@ -370,67 +373,96 @@ static int add_grants(struct authi_directory_read *read)
 static int find_fallback_level(const struct authi_directory_read *read)
 {
     return authi_find_fallback_level(read->node, read->consistency, read->login_consistency != 0,
-                                     read->query.outcome.has_rolled_back_replica);
+                                     read->has_old_copy);
 }
 
-/* Takes the rows of a finished query, or arranges for the query to be repeated. */
-static void handle_query_result(struct authi_directory_read *read)
+/* Takes the rows of the finished queries, or arranges for all of them to be repeated. */
+static void handle_results(struct authi_directory_read *read)
 {
-    const int rc = read->query.rc;
+    struct node_async *roles = read->is_reading_roles ? &read->roles_query : &read->grants_query,
+                      *grants = read->is_reading_grants ? &read->grants_query : roles;
+    const struct node_async *worst = roles->rc != BASE_OK ? roles : grants;
+    read->has_old_copy =
+        roles->outcome.has_rolled_back_replica || grants->outcome.has_rolled_back_replica;
+
+    const int rc = worst->rc;
     const int fallback =
         rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT ? find_fallback_level(read) : 0;
     if (fallback) {
         read->consistency = fallback;
     } else if (rc == BASE_OK || (rc == BASE_E_NOTFOUND && !read->has_ids)) {
-        /* A new cluster does not have the table yet. */
-        read->rc = read->is_reading_grants ? add_grants(read) : add_roles(read);
+        /* A new cluster does not have the table yet. The roles come last, because they may add to
+         * the wanted names. */
+        if (read->is_reading_grants)
+            read->rc = add_grants(read, grants);
+        if (read->is_reading_roles && read->rc == BASE_OK)
+            read->rc = add_roles(read);
     } else if (rc != BASE_E_STALE || ++read->stale_count > AUTHI_STALE_RETRIES_MAX) {
-        read->rc = base_err_set(&read->err, rc, "%s", read->query.err.text);
-        read->outcome = read->query.outcome;
+        read->rc = base_err_set(&read->err, rc, "%s", worst->err.text);
+        read->outcome = worst->outcome;
     }
-    node_async_end(&read->query);
 }
 
-static const char *choose_text(const struct authi_directory_read *read)
+static const char *choose_text(const struct authi_directory_read *read, bool is_for_grants)
 {
-    if (read->is_reading_grants)
-        return read->resource     ? SELECT_GRANTS " WHERE role IN ? AND resource = ?"
-               : read->name_count ? SELECT_GRANTS " WHERE role IN ?"
-                                  : SELECT_GRANTS;
+    if (is_for_grants)
+        return read->resource     ? AUTHI_SELECT_GRANTS " WHERE role IN ? AND resource = ?"
+               : read->name_count ? AUTHI_SELECT_GRANTS " WHERE role IN ?"
+                                  : AUTHI_SELECT_GRANTS;
     if (read->has_ids)
-        return read->name_count ? SELECT_NEW_ROLES " WHERE role IN ?" : SELECT_NEW_ROLES;
-    return read->name_count ? SELECT_OLD_ROLES " WHERE role IN ?" : SELECT_OLD_ROLES;
+        return read->name_count ? AUTHI_SELECT_NEW_ROLES " WHERE role IN ?"
+                                : AUTHI_SELECT_NEW_ROLES;
+    return read->name_count ? AUTHI_SELECT_OLD_ROLES " WHERE role IN ?" : AUTHI_SELECT_OLD_ROLES;
 }
 
-/* Starts the next query. If it returns DONE, it has handled the result. */
-static enum cql_progress start_query(struct authi_directory_read *read)
+/* Starts one of the two queries, for the wanted names from index `first` on. */
+static void start_query(struct authi_directory_read *read, struct node_async *query, size_t first)
 {
-    struct base_buf names;
-    enum cql_progress progress = CQL_DONE;
-    read->is_reading_grants =
-        read->lacks_grants && !(read->follows_memberships && read->lacks_roles);
-    const bool has_resource = read->is_reading_grants && read->resource;
+    const bool is_for_grants = query == &read->grants_query;
+    const bool has_resource = is_for_grants && read->resource;
     const size_t end = has_resource ? 1 : count_wanted(read);
 
+    struct base_buf names;
     base_buf_init(&names, ARRAY_BYTES_MAX);
-    for (size_t i = read->is_reading_grants ? 0 : read->wanted_read; read->rc == BASE_OK && i < end;
-         i++)
+    for (size_t i = first; read->rc == BASE_OK && i < end; i++)
         read->rc = authi_set_add(&names, get_wanted(read)[i]);
     const struct cql_value values[] = {node_value(names.data, names.len),
                                        node_value_text(has_resource ? read->resource : "")};
 
     /* A login may be waiting, so give up early if there is a lower level to fall back on. */
-    read->query.read_timeout_ns =
+    query->read_timeout_ns =
         read->follows_memberships && find_fallback_level(read) ? AUTHI_FALLBACK_TIMEOUT_NS : 0;
-    if (read->rc == BASE_OK) {
-        progress =
-            node_async_start(&read->query, read->node, choose_text(read), values,
-                             (size_t)(read->name_count > 0) + has_resource, read->consistency);
-        if (progress == CQL_DONE)
-            handle_query_result(read);
-    }
+    if (read->rc == BASE_OK)
+        read->pending_count +=
+            node_async_start(query, read->node, choose_text(read, is_for_grants), values,
+                             (size_t)(read->name_count > 0) + has_resource,
+                             read->consistency) == CQL_PENDING;
     base_buf_fini(&names);
-    return progress;
+}
+
+static void end_queries(struct authi_directory_read *read)
+{
+    if (read->rc == BASE_OK)
+        handle_results(read);
+    node_async_end(&read->roles_query);
+    node_async_end(&read->grants_query);
+}
+
+/* Starts the next one or two queries. If it returns DONE, it has handled the results. */
+static enum cql_progress start_queries(struct authi_directory_read *read)
+{
+    read->is_reading_grants = read->lacks_grants;
+    read->is_reading_roles =
+        read->lacks_roles && (read->follows_memberships || !read->lacks_grants);
+    if (read->is_reading_grants)
+        start_query(read, &read->grants_query, read->grants_read);
+    if (read->is_reading_roles)
+        start_query(read, &read->roles_query, read->wanted_read);
+
+    if (read->pending_count > 0)
+        return CQL_PENDING;
+    end_queries(read);
+    return CQL_DONE;
 }
 
 static enum cql_progress run_queries(struct authi_directory_read *read)
@@ -438,7 +470,7 @@ static enum cql_progress run_queries(struct authi_directory_read *read)
     struct authi_directory *directory = &read->directory;
     while (read->rc == BASE_OK && (read->lacks_roles || read->lacks_grants))
         if ((read->rc = authi_check_running(read->node, &read->err)) == BASE_OK &&
-            start_query(read) == CQL_PENDING)
+            start_queries(read) == CQL_PENDING)
             return CQL_PENDING;
     if (read->rc != BASE_OK && !read->err.text[0])
         (void)base_err_set(&read->err, read->rc, "cannot read system_auth: %s",
@@ -455,17 +487,18 @@ static enum cql_progress run_queries(struct authi_directory_read *read)
 
 static void on_query_done(struct node_async *query)
 {
-    struct authi_directory_read *read = BASE_CONTAINER(query, struct authi_directory_read, query);
-    handle_query_result(read);
+    struct authi_directory_read *read = query->ctx;
+    if (--read->pending_count > 0)
+        return;
+
+    end_queries(read);
     if (run_queries(read) == CQL_DONE)
         read->done(read);
 }
 
 enum cql_progress authi_directory_read_start(struct authi_directory_read *read, struct node *node)
 {
-    struct model_schema *schema = node_schema(node);
-    read->has_ids = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
-    model_schema_release(schema);
+    read->has_ids = authi_directory_uses_ids(node);
 
     authi_directory_fini(&read->directory);
     base_arena_init(&read->directory.arena);
@@ -477,14 +510,24 @@ enum cql_progress authi_directory_read_start(struct authi_directory_read *read, 
     read->rc = BASE_OK;
     read->err = (struct base_err){0};
     read->outcome = (struct cql_outcome){0};
-    read->wanted_read = 0;
+    read->wanted_read = read->grants_read = 0;
     read->depth = read->stale_count = 0;
     read->consistency = read->login_consistency ? read->login_consistency : BASE_CL_QUORUM;
-    read->query.done = on_query_done;
+    read->roles_query.done = read->grants_query.done = on_query_done;
+    read->roles_query.ctx = read->grants_query.ctx = read;
 
     for (size_t i = 0; read->rc == BASE_OK && i < read->name_count; i++)
         read->rc = want_role(read, read->names[i]);
     read->lacks_roles = !read->name_count || count_wanted(read);
     read->lacks_grants = read->lacks_roles && read->reads_grants && read->has_ids;
+
+    if (read->rc == BASE_OK && read->first_grants)
+        read->rc = add_grants(read, read->first_grants);
+    if (read->rc == BASE_OK && read->first_row) {
+        read->wanted_read = read->depth = 1;
+        read->rc = add_role(read, read->first_row, true);
+        read->lacks_roles = count_wanted(read) > 1;
+        read->lacks_grants |= read->lacks_roles && read->reads_grants;
+    }
     return run_queries(read);
 }

@@ -90,6 +90,8 @@ enum cql_progress authi_grant_start_delete(struct node_async *query, struct node
 
 /* Returns true if the tables of system_auth have the columns for IDs. */
 bool authi_directory_has_ids(const struct model_schema *schema);
+/* Returns true if they do so in the node's schema, and the node does not ignore grants. */
+bool authi_directory_uses_ids(struct node *node);
 /* Returns the next statement that adds those columns, or NULL if they exist. */
 const char *authi_directory_get_upgrade(const struct model_schema *schema);
 /* Returns the change that gives `keyspace` of `schema` an ID. It refers to `storage`. */
@@ -117,8 +119,13 @@ struct authi_directory_read {
     /* Inputs: */
     struct base_slice names[2]; /* the roles to read; with none, all roles are read */
     size_t name_count;
+    /* If not NULL, the row of the only name, and a successful query of its grants. They come from a
+     * lookup, and are copied at the start. */
+    struct base_slice *first_row;
+    struct node_async *first_grants;
     bool follows_memberships; /* also read the roles that these inherit */
-    /* Read the grants of the roles too. That comes first, unless memberships are followed. */
+    /* Read the grants of the roles too. That comes first, unless memberships are followed. Each
+     * level of roles is then read together with its grants. */
     bool reads_grants;
     const char *resource; /* if not NULL, read only the grant of names[0] on this stored name */
     /* If not 0, the consistency level to start at instead of QUORUM. The read may then fall back to
@@ -133,11 +140,13 @@ struct authi_directory_read {
     int consistency; /* the lowest level that was used */
     /* The rest is private. */
     struct node *node;
-    struct node_async query;
+    struct node_async roles_query, grants_query;
     struct base_buf wanted; /* the names of the roles that have been or will be read */
     size_t wanted_read;     /* how many of them have been read */
-    unsigned depth, stale_count;
-    bool has_ids, lacks_grants, lacks_roles, is_reading_grants;
+    size_t grants_read;     /* for how many of them the grants have been read */
+    unsigned depth, stale_count, pending_count;
+    bool has_ids, lacks_grants, lacks_roles, is_reading_roles, is_reading_grants;
+    bool has_old_copy; /* the latest queries have met a replica that was rolled back */
 };
 enum cql_progress authi_directory_read_start(struct authi_directory_read *read, struct node *node);
 /* Returns true if the read is in progress and has come across the role `name`. */

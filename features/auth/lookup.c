@@ -54,6 +54,12 @@ static const struct ring_placement *get_auth_placement(struct repl *repl)
     return repl_placement(repl, BASE_SLICE_LIT("system_auth"));
 }
 
+static bool has_other_dcs(struct node *node)
+{
+    const struct ring_placement *placement = get_auth_placement(node->cluster->repl);
+    return placement && placement->per_dc && placement->dc_count > 1;
+}
+
 /* Returns the consistency level that reads exactly half of the replicas, such as one of two equal
  * data centres. Half is no quorum, but it overlaps every quorum, so the read is conclusive. With a
  * single replica the level is ONE. Returns 0 if there is no such level, or if ranges of system_auth
@@ -78,13 +84,12 @@ static bool may_read_at_one(struct node *node, bool has_old_copy)
 
 int authi_find_fallback_level(struct node *node, int failed, bool may_be_local, bool has_old_copy)
 {
-    const struct ring_placement *placement = get_auth_placement(node->cluster->repl);
     const int half = failed == BASE_CL_QUORUM ? find_half_replicas_level(node) : 0;
     if (half && (half != BASE_CL_ONE || may_read_at_one(node, has_old_copy)))
         return half;
 
-    const bool has_other_dcs = placement && placement->per_dc && placement->dc_count > 1;
-    return may_be_local && has_other_dcs && failed != BASE_CL_LOCAL_QUORUM && failed != BASE_CL_ONE
+    return may_be_local && has_other_dcs(node) && failed != BASE_CL_LOCAL_QUORUM &&
+                   failed != BASE_CL_ONE
                ? BASE_CL_LOCAL_QUORUM
                : 0;
 }
@@ -121,9 +126,10 @@ static int choose_next_level(const struct authi_lookup *lookup, int rc, bool fou
  * change of that password. */
 static enum cql_progress handle_read_result(struct authi_lookup *lookup)
 {
-    struct base_slice values[AUTHI_ROLE_COLUMN_COUNT];
+    memset(lookup->row, 0, sizeof lookup->row);
+    const size_t count = lookup->has_ids ? AUTHI_ROW_COLUMN_COUNT : AUTHI_ID_AT;
     int rc = lookup->query.rc;
-    bool found = rc == BASE_OK && node_async_next_row(&lookup->query, values, BASE_COUNT(values));
+    bool found = rc == BASE_OK && node_async_next_row(&lookup->query, lookup->row, count);
     int next_consistency = rc == BASE_E_STALE && ++lookup->stale_count <= AUTHI_STALE_RETRIES_MAX
                                ? lookup->read_consistency
                                : choose_next_level(lookup, rc, found);
@@ -134,24 +140,26 @@ static enum cql_progress handle_read_result(struct authi_lookup *lookup)
             ? rc == BASE_OK && find_half_replicas_level(lookup->node) == BASE_CL_ONE
             : lookup->read_consistency != BASE_CL_LOCAL_QUORUM;
 
-    authi_role_decode(lookup->name, found ? values : NULL, &lookup->role);
+    authi_role_decode(lookup->name, found ? lookup->row + 1 : NULL, &lookup->role);
     if (rc == BASE_OK && lookup->role.is_default && !lookup->is_conclusive)
         rc = base_err_set(&lookup->err, BASE_E_UNAVAILABLE,
                           "cannot look up the role: too few replicas of system_auth are up");
-    else if (rc == BASE_E_NOTFOUND || /* a new cluster has no table yet */
+    else if ((rc == BASE_E_NOTFOUND && !lookup->has_ids) || /* a new cluster has no table yet */
              (lookup->read_consistency == BASE_CL_ALL &&
               (rc == BASE_E_UNAVAILABLE || rc == BASE_E_TIMEOUT)))
         rc = BASE_OK;
 
     lookup->rc = rc;
-    node_async_end(&lookup->query);
+    lookup->has_grants = lookup->has_grants && lookup->grants_query.rc == BASE_OK;
+    if (next_consistency || !lookup->keeps_row)
+        authi_lookup_end(lookup);
     return next_consistency ? start_read(lookup, next_consistency) : CQL_DONE;
 }
 
 static void on_query_done(struct node_async *query)
 {
-    struct authi_lookup *lookup = BASE_CONTAINER(query, struct authi_lookup, query);
-    if (handle_read_result(lookup) == CQL_DONE)
+    struct authi_lookup *lookup = query->ctx;
+    if (--lookup->pending_count == 0 && handle_read_result(lookup) == CQL_DONE)
         lookup->done(lookup);
 }
 
@@ -168,11 +176,28 @@ static enum cql_progress start_read(struct authi_lookup *lookup, int consistency
         (consistency != BASE_CL_ALL && node_auth_has_permissions(lookup->node) &&
          !authi_find_fallback_level(lookup->node, consistency, true, false));
     lookup->query.read_timeout_ns = is_last_resort ? 0 : AUTHI_FALLBACK_TIMEOUT_NS;
-    if (node_async_start(&lookup->query, lookup->node,
-                         "SELECT " AUTHI_ROLE_COLUMNS " FROM system_auth.roles WHERE role = ?",
-                         values, BASE_COUNT(values), consistency) == CQL_PENDING)
-        return CQL_PENDING;
-    return handle_read_result(lookup);
+    lookup->grants_query.read_timeout_ns = lookup->query.read_timeout_ns;
+
+    lookup->has_ids = lookup->keeps_row && authi_directory_uses_ids(lookup->node);
+    const char *text = lookup->has_ids ? AUTHI_SELECT_NEW_ROLES " WHERE role = ?"
+                                       : AUTHI_SELECT_OLD_ROLES " WHERE role = ?";
+    lookup->pending_count =
+        node_async_start(&lookup->query, lookup->node, text, values, 1, consistency) == CQL_PENDING;
+
+    /* The role may turn out to need no grants, but a second trip across the world costs more. */
+    lookup->has_grants =
+        lookup->has_ids && consistency != BASE_CL_ALL && has_other_dcs(lookup->node);
+    if (lookup->has_grants)
+        lookup->pending_count += node_async_start(&lookup->grants_query, lookup->node,
+                                                  AUTHI_SELECT_GRANTS " WHERE role = ?", values, 1,
+                                                  consistency) == CQL_PENDING;
+    return lookup->pending_count ? CQL_PENDING : handle_read_result(lookup);
+}
+
+void authi_lookup_end(struct authi_lookup *lookup)
+{
+    node_async_end(&lookup->query);
+    node_async_end(&lookup->grants_query);
 }
 
 enum cql_progress authi_lookup_start(struct authi_lookup *lookup, struct node *node,
@@ -188,6 +213,7 @@ enum cql_progress authi_lookup_start(struct authi_lookup *lookup, struct node *n
     }
     lookup->node = node;
     lookup->stale_count = 0;
-    lookup->query.done = on_query_done;
+    lookup->query.done = lookup->grants_query.done = on_query_done;
+    lookup->query.ctx = lookup->grants_query.ctx = lookup;
     return start_read(lookup, BASE_CL_QUORUM);
 }

@@ -278,6 +278,7 @@ static void finish_read(struct authi_role_state *state, struct authi_grants *gra
                                   lookup->role.is_superuser != state->role.is_superuser);
     BASE_ASSERT(state->is_reading);
 
+    authi_lookup_end(&state->lookup);
     state->rc = lookup->rc;
     state->err = lookup->err;
     const bool is_local = grants && grants->is_local,
@@ -309,17 +310,9 @@ static void finish_read(struct authi_role_state *state, struct authi_grants *gra
 static void on_grants_read(struct authi_directory_read *read)
 {
     struct authi_role_state *state = BASE_CONTAINER(read, struct authi_role_state, grants_read);
-    const struct authi_stored_role *role = authi_directory_find(&read->directory, read->names[0]);
-    struct authi_grants *grants = NULL;
+    struct authi_grants *grants =
+        read->rc == BASE_OK ? authi_grants_new(&read->directory, state->name) : NULL;
     const char *cause = read->rc == BASE_OK ? base_err_describe(BASE_E_NOMEM) : read->err.text;
-    if (read->rc == BASE_OK &&
-        (!role || role->login_since_us != state->lookup.role.login_since_us)) {
-        /* The role has changed since its lookup, so these may be the grants of a later role. */
-        mark_outdated(state, 0);
-        cause = NULL;
-    } else if (read->rc == BASE_OK) {
-        grants = authi_grants_new(&read->directory, state->name);
-    }
     if (grants)
         grants->is_local = read->consistency == BASE_CL_LOCAL_QUORUM;
 
@@ -347,6 +340,8 @@ static void on_role_read(struct authi_lookup *lookup)
     } else {
         read->names[0] = base_slice_str(state->name);
         read->name_count = 1;
+        read->first_row = lookup->row;
+        read->first_grants = lookup->has_grants ? &lookup->grants_query : NULL;
         read->follows_memberships = read->reads_grants = true;
         read->login_consistency =
             lookup->read_consistency == BASE_CL_ALL ? BASE_CL_QUORUM : lookup->read_consistency;
@@ -365,6 +360,7 @@ static void start_read(struct net_timer *timer)
     state->started_ns = get_now_ns(state->node);
     authi_get_state(state->node->cluster)->users++;
     state->lookup.done = on_role_read;
+    state->lookup.keeps_row = true;
     if (authi_lookup_start(&state->lookup, state->node, state->name) == CQL_DONE)
         on_role_read(&state->lookup);
 }

@@ -188,6 +188,25 @@ TEST(inheritance)
         "|\n");
 }
 
+static void get_read_count(void *count, struct repl *repl)
+{
+    *(uint64_t *)count = repl_get_stats(repl)->read_latency.count;
+}
+
+/* Each read may cross to another data centre, so a login reads its role only once. */
+TEST(login_reads_role_and_grants)
+{
+    uint64_t before, after;
+    loop_run(&su, "CREATE ROLE bob" WITH_LOGIN);
+    loop_run(&su, "GRANT SELECT ON lab.t TO bob");
+
+    OK(node_run_on_loop(daemons[0].node, get_read_count, &before, NULL));
+    struct loop_client bob = log_in("bob", "ringlet");
+    OK(node_run_on_loop(daemons[0].node, get_read_count, &after, NULL));
+    ck_assert_uint_eq(after - before, 2);
+    loop_run(&bob, "SELECT * FROM lab.t");
+}
+
 /* Makes `member` a member of `role`, which must have an ID, without the checks of GRANT. */
 static void store_membership(const char *role, const char *member)
 {
