@@ -36,6 +36,8 @@ static uint64_t find_cluster_epoch(const struct repl *repl)
     return epoch;
 }
 
+static void schedule_renewal(struct repl *repl);
+
 void repli_freshness_start(struct repl *repl)
 {
     struct repli_freshness *f = &repl->metadata->freshness;
@@ -47,6 +49,7 @@ void repli_freshness_update(struct repl *repl)
     if (repli_is_coordinator_only(repl))
         return;
     struct repli_freshness *f = &repl->metadata->freshness;
+    schedule_renewal(repl);
     if (f->wanted_epoch > repl_epoch(repl))
         return;
     f->wanted_epoch = find_cluster_epoch(repl);
@@ -133,7 +136,8 @@ static void probe_ended(struct repl *repl, struct repli_call *call, int rc,
         repli_timer_arm_after(repl, &repl->deferred_timer, 0);
 }
 
-/* Probes the next few live members for their epochs. Returns false if there is none to probe. */
+/* Probes the next few live members for their epochs. Those of its own data centre come first, so
+ * that no statement waits for another one. Returns false if there is none to probe. */
 static bool send_probes(struct repl *repl)
 {
     struct repli_freshness *f = &repl->metadata->freshness;
@@ -142,15 +146,43 @@ static bool send_probes(struct repl *repl)
     if (is_probing(f))
         return true;
     f->probed_ns = repli_now(repl);
-    for (size_t i = 1; i < count && sent < BASE_COUNT(f->probes); i++) {
-        const struct repli_peer peer = repli_member_peer(repl, (self + i) % count);
-        if (!repl_is_alive(repl, peer.host_id))
+
+    /* The first lap around the members takes the local ones, and the second takes the others. */
+    for (size_t i = 1; i < 2 * count && sent < BASE_COUNT(f->probes); i++) {
+        const size_t at = (self + i) % count;
+        const struct repli_peer peer = repli_member_peer(repl, at);
+        if (at == self || repli_is_remote(repl, &repl->ring->members[at]) != (i > count) ||
+            !repl_is_alive(repl, peer.host_id))
             continue;
         f->probes[sent].done = probe_ended;
         repli_call_start(repl, &f->probes[sent++], peer, REPL_LANE_GOSSIP, REPL_VERB_ECHO,
                          (struct base_slice){0}, PROBE_TIMEOUT_NS);
     }
     return sent > 0;
+}
+
+static void renew_lease(struct repl *repl, struct repli_timer *timer)
+{
+    (void)timer;
+    if (repl_stage(repl) == REPL_MEMBER && repli_self_index(repl) >= 0)
+        (void)send_probes(repl);
+    schedule_renewal(repl);
+}
+
+/* The only member of a data centre renews its lease even while it is idle, because its next
+ * statement would otherwise wait for another data centre. */
+static void schedule_renewal(struct repl *repl)
+{
+    struct repli_timer *timer = &repl->metadata->freshness.renewal_timer;
+    size_t local_count = 0;
+    for (size_t i = 0; repl->has_several_dcs && i < repl->ring->member_count; i++)
+        local_count += !repli_is_remote(repl, &repl->ring->members[i]);
+    if (local_count != 1 || !repl->config.schema_lease_ns || repl->closing ||
+        repli_timer_is_armed(timer))
+        return;
+
+    timer->fired = renew_lease;
+    repli_timer_arm_after(repl, timer, MEMBER_LEASE_NS / 2);
 }
 
 bool repli_freshness_await_schema(struct repl *repl, uint64_t since_ns, bool force,

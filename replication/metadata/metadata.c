@@ -581,6 +581,7 @@ static void metadata_close(struct repl *repl)
 
     repli_agreements_close(repl);
     repli_freshness_cancel_probes(repl);
+    repli_timer_disarm(repl, &m->freshness.renewal_timer);
     repli_quorum_recovery_close(repl);
     repli_timer_disarm(repl, &m->epoch_check_timer);
     repli_acceptor_close(repl);

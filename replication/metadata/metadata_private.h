@@ -316,7 +316,8 @@ struct repli_freshness {
      * relies on the schema without checking again (docs/decisions/0054). The probes are ECHO
      * requests for other members' epochs. Times are monotonic. */
     struct repli_call probes[3];
-    uint64_t probed_ns;   /* when the latest probes were sent */
+    struct repli_timer renewal_timer; /* armed while it is the only member of its data centre */
+    uint64_t probed_ns;               /* when the latest probes were sent */
     uint64_t verified_ns; /* start of the lease: `probed_ns` of the latest probes that have ended */
     uint64_t probed_epoch, probed_epoch_ns; /* highest epoch reported; when this node fell behind */
 };

@@ -15,6 +15,7 @@ c_tests += \
 	tests/unit/replication/metadata/metadata_bodies_test \
 	tests/unit/replication/metadata/metadata_test \
 	tests/unit/replication/metadata/quorum_recovery_sim \
+	tests/unit/replication/metadata/schema_lease_test \
 	tests/unit/replication/metadata/versions_test \
 	tests/unit/replication/offline_test \
 	tests/unit/replication/paxos/checked_test \
