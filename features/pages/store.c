@@ -2,6 +2,7 @@
  *
  * Invariants:
  *  1. The head reads as empty only if a majority of the members has confirmed that it has no table.
+ *     A local read is the exception.
  *  2. Once it has read the head, it neither reads the head of other tables nor writes to them.
  *  3. No timestamp that matters comes from this machine's clock. Objects and their deletions carry
  *     the servers' time, and a conditional write is dated above the data that it replaces.
@@ -44,7 +45,15 @@ enum {
     AVOIDED_MAX = 16,
 };
 
-enum call { CALL_READ_HEAD, CALL_SWAP, CALL_FETCH, CALL_WRITE, CALL_OTHER, CALL_COUNT };
+enum call {
+    CALL_READ_HEAD,
+    CALL_READ_LOCAL,
+    CALL_SWAP,
+    CALL_FETCH,
+    CALL_WRITE,
+    CALL_OTHER,
+    CALL_COUNT
+};
 enum traffic { TRAFFIC_UPLOAD, TRAFFIC_DOWNLOAD, TRAFFIC_DELETION, TRAFFIC_COUNT };
 
 struct store {
@@ -198,7 +207,10 @@ static int find_tables(struct store *s, struct base_err *err)
         return BASE_OK;
 
     BASE_TRY(node_wait_ready(s->session, err));
-    if (pages_tables_find(s->session, keyspace, &s->tables, NULL) != BASE_OK || !s->tables.head)
+    if (s->port.is_local)
+        BASE_TRY(node_refresh_schema(s->session, false, err));
+    else if (pages_tables_find(s->session, keyspace, &s->tables, NULL) != BASE_OK ||
+             !s->tables.head)
         BASE_TRY(s->config.node->backend->discover_table(s->session, keyspace, MODEL_DATABASE_HEAD,
                                                          err));
     return pages_tables_find(s->session, keyspace, &s->tables, err);
@@ -365,7 +377,14 @@ static int bind_to_tables(struct store *s, uint64_t identity, struct base_err *e
     return BASE_OK;
 }
 
-static int read_slots(struct store *s, struct pages_head_read read, struct base_err *err)
+/* Returns true if the keyspace of the tables names several data centres beside its class. */
+static bool spans_data_centres(const struct pages_tables *tables)
+{
+    return model_schema_keyspace(tables->schema, tables->head->keyspace)->replication.count > 2;
+}
+
+static int read_slots(struct store *s, struct pages_head_read read, int consistency,
+                      struct base_err *err)
 {
     BASE_TRY(find_tables(s, err));
     const struct model_table *head = s->tables.head;
@@ -373,6 +392,8 @@ static int read_slots(struct store *s, struct pages_head_read read, struct base_
     s->is_replaced |= s->identity && s->identity != identity;
     if (!head || s->is_replaced)
         return BASE_OK;
+    if (s->port.is_local && !spans_data_centres(&s->tables))
+        return base_err_set(err, BASE_E_CONFIG, "the database is in a single data centre");
 
     /* CQL cannot select two ranges at once, so the slots are either listed or read as one range. */
     const unsigned count = read.register_count + read.log_count;
@@ -382,8 +403,7 @@ static int read_slots(struct store *s, struct pages_head_read read, struct base_
         refs[i] = (struct model_db_ref){
             0, i < read.register_count ? i : read.log_slot + i - read.register_count};
 
-    BASE_TRY(open_read(s, head, refs, count, count > LISTED_SLOTS_MAX,
-                       read.is_serial ? BASE_CL_SERIAL : BASE_CL_QUORUM, s->reads, err));
+    BASE_TRY(open_read(s, head, refs, count, count > LISTED_SLOTS_MAX, consistency, s->reads, err));
     const struct pages_fetch sink = {.on_object = pages_deliver_slot, .ctx = &read};
     const int rc = deliver_rows(head, s->reads[0], 0, &sink, err);
     node_read_close(s->reads[0]);
@@ -394,8 +414,14 @@ static int read_slots(struct store *s, struct pages_head_read read, struct base_
 static int read_head(struct pages_store *port, const struct pages_head_read *read,
                      struct base_err *err)
 {
-    struct store *s = begin_call(port, CALL_READ_HEAD);
-    BASE_TRY(end_call(s, read_slots(s, *read, err), err));
+    struct store *s = begin_call(port, port->is_local ? CALL_READ_LOCAL : CALL_READ_HEAD);
+    const int global = read->is_serial ? BASE_CL_SERIAL : BASE_CL_QUORUM;
+
+    /* An application at LOCAL_ONE needs no local quorum, so it must also open without one. */
+    int rc = port->is_local ? read_slots(s, *read, BASE_CL_LOCAL_QUORUM, NULL) : BASE_OK;
+    if (!port->is_local || rc != BASE_OK)
+        rc = read_slots(s, *read, port->is_local ? BASE_CL_LOCAL_ONE : global, err);
+    BASE_TRY(end_call(s, rc, err));
     return s->is_replaced ? report_replaced(s, BASE_E_CLOSED, err) : BASE_OK;
 }
 

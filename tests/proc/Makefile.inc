@@ -31,6 +31,7 @@ script_tests += \
 	tests/proc/deleted_test \
 	tests/proc/drop_dc_test \
 	tests/proc/isolated_dc_test \
+	tests/proc/local_open_test \
 	tests/proc/failed_ddl_test \
 	tests/proc/feed_test \
 	tests/proc/foreign_failover_test \

@@ -27,6 +27,13 @@ static struct pages_connection *get_connection(const struct vtabi_file *file)
     return pages_client_get_connection(file->client);
 }
 
+static uint64_t get_size(const struct vtabi_file *file)
+{
+    if (file->lock && file->view == VTABI_VIEW_SEALED)
+        return VTABI_SEALED_SIZE;
+    return file->view == VTABI_VIEW_BLANK ? 0 : pages_get_size(get_connection(file));
+}
+
 /* Returns the file's name in SQL. It is NULL during ATTACH. */
 static const char *find_schema(const struct vtabi_file *file)
 {
@@ -196,8 +203,12 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
     if (file->has_stopped_check)
         return get_io_code(file->error.code);
 
+    if (file->lock && file->view == VTABI_VIEW_SEALED)
+        return vtabi_names_read_sealed(offset, out, (size_t)amount) ? SQLITE_OK
+                                                                    : VTABI_IOERR_UNAVAILABLE;
+
     /* While it opens the file, SQLite reads the header without a lock to guess the page size. */
-    const uint64_t size = file->lock ? pages_get_size(get_connection(file)) : 0;
+    const uint64_t size = file->lock ? get_size(file) : 0;
     size_t len = (size_t)amount;
     if (offset + len > size) {
         memset(out, 0, len);
@@ -271,15 +282,17 @@ static int file_get_size(sqlite3_file *handle, sqlite3_int64 *size)
     struct base_err err;
     base_err_clear(&err);
     const int rc = vtabi_file_ensure_connected(file, &err);
-    *size = rc == BASE_OK ? (sqlite3_int64)pages_get_size(get_connection(file)) : 0;
+    *size = rc == BASE_OK ? (sqlite3_int64)get_size(file) : 0;
     return vtabi_file_report(file, rc, &err);
 }
 
 /* Locking. */
 
-void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check)
+void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check,
+                          vtabi_new_names_fn *has_new_names)
 {
     file->check = check;
+    file->has_new_names = has_new_names;
 }
 
 /* Calls the file's check, if any. That reads through SQLite, which loses the cause of a failure. */
@@ -339,8 +352,8 @@ bool vtabi_file_sleep(int microseconds)
     return file != NULL;
 }
 
-/* Every snapshot comes from a lease or from a read of the head during this call. A likely writer
- * waits for its turn first, because any commit until then would outdate the snapshot. */
+/* The snapshot of a statement comes from a lease or from a read of the head during this call. A
+ * likely writer waits for its turn first, because any commit until then would outdate it. */
 static int take_snapshot(struct vtabi_file *file, struct base_err *err)
 {
     vtabi_timing_begin(file);
@@ -355,6 +368,14 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
         return take_past_snapshot(file, err);
 
     struct pages_connection *connection = get_connection(file);
+    const bool may_be_for_names = !file->is_retry && !pages_has_lease(connection);
+    /* ATTACH is excluded, because VACUUM INTO then relies on the size. */
+    if (may_be_for_names && vtabi_names_is_loading(file) && find_schema(file))
+        return vtabi_names_take_snapshot(file, err);
+
+    file->view = VTABI_VIEW_SNAPSHOT;
+    if (may_be_for_names && vtabi_names_is_checking(file))
+        return vtabi_names_begin_check(file, err);
     if (!(file->is_retry || pages_expects_write(connection)) || !has_statement(file, is_write))
         return pages_begin(connection, err);
 
@@ -378,6 +399,11 @@ static bool has_become_local(const struct vtabi_file *file)
  * only as often as another writer is found. */
 static int take_turn(struct vtabi_file *file, struct base_err *err)
 {
+    if (file->view != VTABI_VIEW_SNAPSHOT)
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "no majority of the database's replicas responds; check the nodes, and "
+                            "try again");
+
     const char *schema = find_schema(file);
     const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
     file->has_committed = file->has_failed = false;
@@ -430,7 +456,7 @@ static int file_lock(sqlite3_file *handle, int lock)
         rc = take_snapshot(file, &err);
     else if (file->lock == SQLITE_LOCK_SHARED)
         rc = take_turn(file, &err);
-    if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE)
+    if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE && file->view != VTABI_VIEW_SEALED)
         rc = check_snapshot(handle, &err);
     if (rc == BASE_OK) {
         if (file->is_retry) /* the earlier BUSY must not explain a later error */

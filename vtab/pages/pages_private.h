@@ -16,6 +16,14 @@ struct vtabi_scan {
     size_t announced; /* the end of those that have been announced */
 };
 
+/* What a file shows under its latest lock. Only names.c chooses the last two. */
+enum vtabi_view {
+    VTABI_VIEW_SNAPSHOT,
+    VTABI_VIEW_BLANK,  /* an empty database */
+    VTABI_VIEW_SEALED, /* a header without contents, followed by a page that cannot be read */
+};
+enum { VTABI_SEALED_SIZE = 2 * 65536 }; /* at least two pages of any size */
+
 struct vtabi_file {
     const char *path; /* SQLite's own string, which the parameters of the URI follow */
     const char *name; /* the same, or for a link its URL with the parameters of both */
@@ -34,15 +42,18 @@ struct vtabi_file {
     struct pages_store_config config; /* of `client`, which holds the reference to the node */
     sqlite3_file *handle;             /* SQLite's, which owns this struct */
 
-    int lock;                /* SQLITE_LOCK_* */
-    bool was_refused;        /* the latest lock was RESERVED, and SQLite may try it again */
-    bool is_retry;           /* that was so when it took the SHARED lock */
-    bool is_timing;          /* the busy handler is counting this wait for the turn */
-    bool has_stopped_check;  /* its interrupt of an integrity check may still be pending */
-    bool has_committed;      /* since SQLite took the RESERVED lock */
-    bool has_failed;         /* its turn has ended with an error since then */
-    bool has_committed_rows; /* see vtabi_file_note_committed_rows() */
-    vtabi_check_fn *check;   /* may be NULL */
+    int lock; /* SQLITE_LOCK_* */
+    enum vtabi_view view;
+    bool may_have_stale_names; /* SQLite has loaded a schema that the majority did not confirm */
+    bool was_refused;          /* the latest lock was RESERVED, and SQLite may try it again */
+    bool is_retry;             /* that was so when it took the SHARED lock */
+    bool is_timing;            /* the busy handler is counting this wait for the turn */
+    bool has_stopped_check;    /* its interrupt of an integrity check may still be pending */
+    bool has_committed;        /* since SQLite took the RESERVED lock */
+    bool has_failed;           /* its turn has ended with an error since then */
+    bool has_committed_rows;   /* see vtabi_file_note_committed_rows() */
+    vtabi_check_fn *check;     /* may be NULL */
+    vtabi_new_names_fn *has_new_names; /* may be NULL */
     /* When the turn began, the file had this header, or was empty. */
     uint8_t first_header[100];
     bool was_empty;
@@ -106,6 +117,19 @@ int vtabi_file_get_characteristics(sqlite3_file *handle);
 /* journal.c */
 
 void vtabi_journal_open(struct vtabi_file *file, struct vtabi_journal *journal);
+
+/* names.c. Call these while a connected file takes its SHARED lock. */
+
+/* Returns true if SQLite wants the lock only to load the schema. The second function then takes a
+ * snapshot, which may be stale or blank. */
+bool vtabi_names_is_loading(const struct vtabi_file *file);
+BASE_MUST int vtabi_names_take_snapshot(struct vtabi_file *file, struct base_err *err);
+/* Returns true if SQLite may want the lock in order to look for a new partitioned table. The second
+ * function then takes a current snapshot, or else seals the file and records the cause. */
+bool vtabi_names_is_checking(const struct vtabi_file *file);
+BASE_MUST int vtabi_names_begin_check(struct vtabi_file *file, struct base_err *err);
+/* Reads from a sealed file. Returns false if `offset` is beyond the header. */
+bool vtabi_names_read_sealed(uint64_t offset, void *out, size_t len);
 
 /* pragmas.c */
 

@@ -104,6 +104,23 @@ static int run_history(struct pragma *pragma)
     return BASE_OK;
 }
 
+/* SQLite takes no lock for these pragmas if its schema has nothing to report, so names from the
+ * local replicas (names.c) could make a table look empty. */
+static int confirm_names(struct pragma *pragma)
+{
+    struct vtabi_file *file = pragma->file;
+    if (!file->may_have_stale_names || vtabi_file_find(*file->db, "main") != file)
+        return BASE_E_NOTFOUND;
+
+    const int rc = vtabi_exec(*file->db, NULL, "SELECT 1 FROM main.sqlite_schema LIMIT 1");
+    if (rc != BASE_OK)
+        return base_err_set(&pragma->err, rc == BASE_E_INVALID ? BASE_E_IO : rc, "%s",
+                            vtabi_describe_error(*file->db));
+
+    file->may_have_stale_names = false;
+    return BASE_E_NOTFOUND;
+}
+
 int vtabi_file_run_pragma(struct vtabi_file *file, char **arguments)
 {
     static const struct {
@@ -112,7 +129,9 @@ int vtabi_file_run_pragma(struct vtabi_file *file, char **arguments)
     } handlers[] = {
         {"journal_mode", run_journal_mode},     {"locking_mode", run_locking_mode},
         {"ringlet_cache_size", run_cache_size}, {"ringlet_error", run_error},
-        {"ringlet_history", run_history},
+        {"ringlet_history", run_history},       {"foreign_key_list", confirm_names},
+        {"index_info", confirm_names},          {"index_list", confirm_names},
+        {"index_xinfo", confirm_names},
     };
 
     struct pragma pragma = {.file = file, .name = arguments[1], .value = arguments[2]};

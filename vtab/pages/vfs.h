@@ -67,7 +67,11 @@ void vtabi_file_restrict(struct vtabi_file *file);
 /* Examines the file through `handle`, after it has taken a snapshot or before it commits. It must
  * not use the connection. An error fails that operation; EXISTS is a collision of names. */
 typedef int vtabi_check_fn(sqlite3 *db, sqlite3_file *handle, bool is_commit, struct base_err *err);
-void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check);
+/* Returns true if the keyspace has partitioned tables that SQLite has yet to load. It has the same
+ * restriction. */
+typedef bool vtabi_new_names_fn(sqlite3 *db, sqlite3_file *handle);
+void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check,
+                          vtabi_new_names_fn *has_new_names);
 
 /* Returns true if the file's write transaction has changed a page, even if it has since rolled back
  * to a savepoint. `schema_cookie` is the current one. A CREATE VIRTUAL TABLE that has restored the

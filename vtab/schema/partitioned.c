@@ -240,6 +240,17 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     return BASE_OK;
 }
 
+/* Implements vtabi_new_names_fn. */
+static bool has_new_names(sqlite3 *db, sqlite3_file *file)
+{
+    const struct vtabi_host *host = vtabi_host_find(db);
+    if (!host || !host->partitioned || find_file(db, "main") != file)
+        return false;
+
+    follow_keyspace(host->partitioned, true);
+    return host->partitioned->hash != host->partitioned->built_hash;
+}
+
 /* Returns EXISTS if the database `schema` has a table or a view called `name`. */
 static int check_unused(sqlite3 *db, const char *schema, const char *name, struct base_err *err)
 {
@@ -295,7 +306,7 @@ int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
     *p = (struct vtabi_partitioned){
         .host = host, .definitions.len_max = VTABI_BUF_MAX, .collisions.len_max = VTABI_BUF_MAX};
     p->is_past = vtabi_file_is_past(vtabi_file_find(db, "main"));
-    vtabi_file_set_check(vtabi_file_find(db, "main"), check_names);
+    vtabi_file_set_check(vtabi_file_find(db, "main"), check_names, has_new_names);
 
     /* A malformed database must open, as a local one does, so that it can be replaced. One that
      * has lost pages opens only for `ringlet db`, because others need this error's remedy. */

@@ -5,6 +5,17 @@
 
 SQLITE_EXTENSION_INIT3
 
+/* SQLite keeps the text of every statement except those that are prepared while it loads a schema.
+ * The probe never runs. It is the one statement that needs neither a schema nor the authorizer. */
+bool vtabi_is_loading_schema(sqlite3 *db)
+{
+    sqlite3_stmt *probe = NULL;
+    const bool is_loading = sqlite3_prepare_v2(db, "VACUUM", -1, &probe, NULL) == SQLITE_OK &&
+                            probe && !sqlite3_sql(probe);
+    sqlite3_finalize(probe);
+    return is_loading;
+}
+
 int vtabi_get_busy_timeout_ms(sqlite3 *db)
 {
     sqlite3_stmt *pragma = NULL;

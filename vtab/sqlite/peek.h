@@ -27,6 +27,10 @@ void vtabi_peek_end(sqlite3 *db, sqlite3 *reader);
 BASE_MUST int vtabi_peek_names(sqlite3_file *file, const char *condition, struct base_buf *out,
                                struct base_err *err);
 
+/* Returns true if SQLite is loading a schema, during which it runs no statement of the application.
+ * Returns false if that cannot be determined. A VFS may call it. It restarts the busy timeout. */
+bool vtabi_is_loading_schema(sqlite3 *db);
+
 /* Returns the connection's busy timeout in milliseconds, or 0 if it has none. */
 int vtabi_get_busy_timeout_ms(sqlite3 *db);
 /* Returns true if the given column, counted from 0, equals `text` in any row of PRAGMA

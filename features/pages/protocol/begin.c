@@ -258,3 +258,30 @@ int pages_begin(struct pages_connection *db, struct base_err *err)
         pagesi_release_lease(&db->head, 0);
     return rc;
 }
+
+int pages_try_begin(struct pages_connection *db, struct base_err *err)
+{
+    db->head.is_impatient = true;
+    const int rc = pages_begin(db, err);
+    db->head.is_impatient = false;
+    return rc;
+}
+
+int pages_begin_local(struct pages_connection *db, struct base_err *err)
+{
+    db->is_vouched_for = false;
+    db->head.store->is_local = db->head.is_impatient = true;
+    if (pagesi_poll(db, 1, db->incoming.expected, NULL) != BASE_OK)
+        return BASE_E_NOTFOUND;
+    return pages_begin_again(db, err);
+}
+
+void pages_end_local(struct pages_connection *db)
+{
+    db->head.store->is_local = db->head.is_impatient = false;
+}
+
+bool pages_has_lease(struct pages_connection *db)
+{
+    return pagesi_use_lease(db, false);
+}

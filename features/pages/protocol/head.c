@@ -3,12 +3,13 @@
  * 1. The registers in a struct pagesi_head are valid, and agree with each other if it is complete,
  *    except during a salvage.
  * 2. The version of its state never decreases. A state that has gone back belongs to another
- *    history, and the head then refuses all further requests. */
+ *    history, and the head then refuses all further requests. A local read proves no such thing. */
 #include "base/scoped.h"
 #include "features/pages/protocol/protocol_private.h"
 
 #define BACKOFF_MIN_NS (PAGESI_MS / 4)
 #define BACKOFF_DOUBLINGS 9
+#define IMPATIENT_RETRIES_MAX 3
 
 int pagesi_report_damage(const char *what, struct base_err *err)
 {
@@ -59,7 +60,9 @@ bool pagesi_should_retry(struct pagesi_head *head, struct pagesi_retry *retry, i
         retry->deadline_ns = head->store->deadline_ns
                                  ? head->store->deadline_ns
                                  : pagesi_now_ns(config) + config->limits->retry_ns;
-    if (!head->retries || pagesi_now_ns(config) > retry->deadline_ns) {
+    const bool is_refused =
+        head->is_impatient && *rc == BASE_E_UNAVAILABLE && retry->count >= IMPATIENT_RETRIES_MAX;
+    if (!head->retries || is_refused || pagesi_now_ns(config) > retry->deadline_ns) {
         *rc =
             base_err_set(err, BASE_E_UNAVAILABLE,
                          "requests to the cluster keep failing; ordinary tables need a majority of "
@@ -198,6 +201,10 @@ int pagesi_read_head(struct pagesi_head *head, struct pages_head_read read, stru
         return pagesi_report_replaced(head, err);
     BASE_TRY(request_rows(head, &read, response, err));
 
+    /* The local replicas may be behind the connection, which then keeps the state that it has. */
+    if (head->store->is_local && check_response(head, response) == BASE_E_CLOSED)
+        return BASE_OK;
+
     /* A quorum's merged rows can be from different moments, so only SERIAL proves a fault. */
     if (check_response(head, response) != BASE_OK && !read.is_serial) {
         read.is_serial = true;
@@ -213,8 +220,10 @@ int pagesi_read_head(struct pagesi_head *head, struct pages_head_read read, stru
         return pagesi_report_damage("the head of the database", err);
 
     adopt_response(head, response);
-    head->latency_ns = pagesi_min(pagesi_now_ns(head->config) - head->read_ns,
-                                  head->latency_ns ? head->latency_ns * 5 / 4 + 1 : PAGES_NEVER);
+    if (!head->store->is_local)
+        head->latency_ns =
+            pagesi_min(pagesi_now_ns(head->config) - head->read_ns,
+                       head->latency_ns ? head->latency_ns * 5 / 4 + 1 : PAGES_NEVER);
     return BASE_OK;
 }
 

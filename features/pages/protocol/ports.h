@@ -76,6 +76,9 @@ struct pages_store {
     /* The protocol sets this while it uploads a commit that frees space. A full disk then does not
      * refuse `put` at once. */
     bool is_urgent;
+    /* The protocol sets this for pages_begin_local(). read_head() then asks only the client's data
+     * centre, and may miss any write. It returns CONFIG if all replicas are in one data centre. */
+    bool is_local;
     /* The servers let concurrent swaps wait for each other, so some succeed even in a crowd. */
     bool queues_swaps;
     /* If not 0, a swap with a larger row of the log might take so long that the writer loses its

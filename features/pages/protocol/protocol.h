@@ -84,6 +84,17 @@ BASE_MUST int pages_begin(struct pages_connection *db, struct base_err *err);
 /* Works like pages_begin() for a transaction whose pages_lock() has just returned CONFLICT. The
  * snapshot is from an instant during that call or later, so it usually needs no request. */
 BASE_MUST int pages_begin_again(struct pages_connection *db, struct base_err *err);
+/* Works like pages_begin(), but does not wait for replicas that are known to be down. */
+BASE_MUST int pages_try_begin(struct pages_connection *db, struct base_err *err);
+/* Takes the newest snapshot that the connection or the replicas in its data centre know. That is a
+ * real commit, but it MAY BE STALE, so the caller must neither show its data nor lock it. Returns
+ * NOTFOUND if those replicas do not respond, or if the database is in a single data centre. Other
+ * errors, also of later reads, may mean only that these replicas have missed writes. Whatever the
+ * result, call pages_end_local() before the next snapshot. */
+BASE_MUST int pages_begin_local(struct pages_connection *db, struct base_err *err);
+void pages_end_local(struct pages_connection *db);
+/* Returns true if pages_begin() would send no request at this moment. */
+bool pages_has_lease(struct pages_connection *db);
 /* Returns true if the snapshot rests on a reply or a lease of the leader. The leader has then also
  * found the store's schema current. */
 bool pages_is_vouched_for(const struct pages_connection *db);

@@ -36,9 +36,10 @@ struct pagesi_lease {
 struct pagesi_head {
     const struct pages_config *config;
     struct pages_store *store;
-    bool retries;     /* it sleeps and repeats failed requests; a background task does not */
-    bool is_replaced; /* it has found a different history */
-    bool is_complete; /* the latest read included `arrivals` and `history` */
+    bool retries;      /* it sleeps and repeats failed requests; a background task does not */
+    bool is_impatient; /* it soon stops repeating a request that is refused as UNAVAILABLE */
+    bool is_replaced;  /* it has found a different history */
+    bool is_complete;  /* the latest read included `arrivals` and `history` */
     /* It accepts registers that disagree, and ignores the horizon. */
     bool is_salvaging;
     uint64_t read_ns; /* when that read began */
