@@ -43,6 +43,7 @@ dist_doc_DATA = \
 	docs/push.md \
 	docs/queries.md \
 	docs/quirks.md \
+	docs/regions.md \
 	docs/restore.md \
 	docs/secure-cluster.md \
 	docs/security.md \

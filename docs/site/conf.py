@@ -62,6 +62,7 @@ PARTS = {
         "docs/secure-cluster",
         "docs/certificates",
         "docs/access",
+        "docs/regions",
         "docs/tools",
         "docs/dashboard",
         "docs/troubleshooting",
