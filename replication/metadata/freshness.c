@@ -147,8 +147,10 @@ static bool send_probes(struct repl *repl)
         return true;
     f->probed_ns = repli_now(repl);
 
-    /* The first lap around the members takes the local ones, and the second takes the others. */
-    for (size_t i = 1; i < 2 * count && sent < BASE_COUNT(f->probes); i++) {
+    /* The first lap around the members takes the local ones. If there are none, a second lap takes
+     * the others. */
+    for (size_t i = 1; i < 2 * count && (i != count || sent == 0) && sent < BASE_COUNT(f->probes);
+         i++) {
         const size_t at = (self + i) % count;
         const struct repli_peer peer = repli_member_peer(repl, at);
         if (at == self || repli_is_remote(repl, &repl->ring->members[at]) != (i > count) ||
