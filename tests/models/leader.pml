@@ -17,12 +17,16 @@
  *
  * The leader sends ROUNDS CHAINs or RENEWs in TERMS acquisitions, which are 1 or 2. RIVAL adds the
  * rival, READ a reader, and AWAIT a writer that waits at replica 1. RESTARTS limits the restarts.
- * With WITHHOLDS, an acceptor may vote without granting a lease.
+ * With WITHHOLDS, an acceptor may vote without granting a lease. With DISTANT, any round may ask
+ * for a long lease, which outlasts the short leases of all rounds. A leader that hands its role to
+ * another data centre releases its ballot, and its successor is the rival.
  *
  *   holds: -DRIVAL -DREAD
  *   holds: -DRIVAL -DAWAIT
  *   holds: -DRIVAL -DREAD -DROUNDS=1 -DRESTARTS=1 -DWITHHOLDS
  *   holds: -DTERMS=2 -DREAD
+ *   holds: -DRIVAL -DREAD -DDISTANT
+ *   holds: -DRIVAL -DREAD -DDISTANT -DROUNDS=1 -DRESTARTS=1
  *   large: -DRIVAL -DREAD -DROUNDS=3
  *   large: -DRIVAL -DREAD -DTERMS=2
  *   large: -DRIVAL -DREAD -DAWAIT -DRESTARTS=1
@@ -33,6 +37,8 @@
  *   fails: -DNO_ACCEPTOR_LEASE -DRIVAL -DREAD -DROUNDS=1
  *   fails: -DNO_LEASED_MAJORITY -DWITHHOLDS -DRIVAL -DREAD -DROUNDS=1
  *   fails: -DNO_WAIT_AFTER_RESTART -DRIVAL -DREAD -DROUNDS=1 -DRESTARTS=1
+ *   fails: -DNO_LONG_WAIT -DDISTANT -DRIVAL -DREAD -DROUNDS=1 -DRESTARTS=1
+ *   fails: -DNO_LATEST_END -DDISTANT -DRIVAL -DREAD
  *   fails: -DNO_RELEASE_BALLOT -DRIVAL -DREAD -DROUNDS=1 -DTERMS=2
  *   fails: -DNO_RECALL_BEFORE_COMMIT -DREAD
  *   fails: -DNO_RECALL_BEFORE_RELEASE -DRIVAL -DREAD -DROUNDS=1
@@ -61,10 +67,12 @@
 #define INCLUDES(x, y) (((x) & (y)) == (y))
 #define FIRST_BALLOT(term) (1 + ((term) - 1) * 2 * (ROUNDS + 1))
 #define BALLOT_END FIRST_BALLOT(TERMS + 1)
+#define LONG_END (ROUNDS + 1) /* the time at which a long lease ends */
 
 /* The requests that carry a ballot. Number 0 is the rival's ACCEPT, and the others are the leader's
- * rounds. A RENEW has no rows. `base` is the state from which the row `own` was computed. */
-typedef Request { byte ballot, rows, base, own, votes };
+ * rounds. A RENEW has no rows. `base` is the state from which the row `own` was computed, and
+ * `ends` is the time at which the round's lease ends. */
+typedef Request { byte ballot, rows, base, own, votes, ends };
 Request sent[ROUNDS + 1];
 byte released[TERMS]; /* the ballot of each RELEASE */
 
@@ -91,6 +99,7 @@ byte term = 1, standing = 1, round, agreed, leased, lease_until, known, pending,
 
 /* `history` when the phase began. Its success answers the requests that had arrived by then. */
 byte required;
+bool is_distant; /* the next round asks for a long lease */
 byte view, view_until, early_round, await_floor;
 
 inline check_reader() { assert(view_until <= now || view == history) }
@@ -142,13 +151,17 @@ inline keep(a, n, grants) {
 #endif
     :: else -> at[a].promised = sent[n].ballot
     fi;
-    at[a].kept_until = (grants && n > now -> MAX(at[a].kept_until, n) : at[a].kept_until);
+#ifdef NO_LATEST_END
+    at[a].kept_until = (grants && sent[n].ends > now -> sent[n].ends : at[a].kept_until);
+#else
+    at[a].kept_until = (grants && sent[n].ends > now -> MAX(at[a].kept_until, sent[n].ends) : at[a].kept_until);
+#endif
     at[a].kept_ballot = (at[a].kept_until -> at[a].promised : 0);
 
     if
     :: n == round && (phase == RENEWING || phase == WRITING) ->
         agreed = agreed | BIT(a);
-        leased = leased | ((grants && n > now) << a)
+        leased = leased | ((grants && sent[n].ends > now) << a)
     :: else
     fi
 }
@@ -179,7 +192,9 @@ inline restart(a) {
     at[a].promised = BALLOT_OF(at[a].accepted);
 #endif
     at[a].kept_until = 0;
-#if defined(READ) && !defined(NO_WAIT_AFTER_RESTART)
+#if defined(DISTANT) && !defined(NO_LONG_WAIT)
+    unknown_until[a] = (LONG_END > now -> LONG_END : 0);
+#elif defined(READ) && !defined(NO_WAIT_AFTER_RESTART)
     unknown_until[a] = (round > now -> round : 0);
 #endif
     if
@@ -210,7 +225,8 @@ inline end_phase() {
 inline propose(next) {
     begin_phase(next);
     round++;
-    sent[round].ballot = standing
+    sent[round].ballot = standing;
+    sent[round].ends = (is_distant -> LONG_END : round)
 }
 
 /* repli_leader_write(), put_pending_rows() */
@@ -230,7 +246,7 @@ inline finish_round() {
 #ifdef NO_LEASED_MAJORITY
     leased = agreed;
 #endif
-    lease_until = (IS_MAJORITY(leased) && round > now -> round : lease_until);
+    lease_until = (IS_MAJORITY(leased) && sent[round].ends > now -> MAX(lease_until, sent[round].ends) : lease_until);
     known = known | sent[round].own;
     standing = (phase == WRITING -> standing + 2 : standing);
     end_phase()
@@ -286,6 +302,12 @@ inline expire(a) {
 #define GRANTS 0
 #endif
 
+#ifdef DISTANT
+#define MAY_BE_DISTANT 1
+#else
+#define MAY_BE_DISTANT 0
+#endif
+
 #define ROUND_STEPS(a, n) \
     :: d_step { n <= round && MAY_ACCEPT(a, n) -> keep(a, n, GRANTS) } \
     :: d_step { WITHHOLDS && n <= round && MAY_ACCEPT(a, n) -> keep(a, n, 0) }
@@ -321,6 +343,11 @@ active proctype leader() {
     :: d_step { phase == NONE && term < TERMS -> term++; got[1].ballot = FIRST_BALLOT(term); begin_phase(ACQUIRING) }
     :: d_step { IS_MAJORITY(got[1].from) && !IS_OPEN(1) ->
                 standing = got[1].ballot; known = got[1].rows; clear_promises(1); end_phase() }
+
+#ifdef DISTANT
+    /* repli_leader_choose_lease() */
+    :: d_step { CAN_SERVE && round < ROUNDS -> is_distant = !is_distant }
+#endif
 
     /* serve_requests(), try_write() */
     :: d_step { phase == READY && round < ROUNDS -> propose(RENEWING) }
@@ -375,7 +402,8 @@ active proctype reader() {
     :: d_step { view_until -> view_until = 0; view = 0; granted_until = 0 }
 
     /* Time passes. */
-    :: d_step { now < round -> now++; leased = (now < round -> leased : 0);
+    :: d_step { now < round || (now == ROUNDS && MAY_BE_DISTANT) -> now++;
+                leased = (now < sent[round].ends -> leased : 0);
                 EXPIRE(lease_until); EXPIRE(granted_until); EXPIRE(view_until);
                 expire(0); expire(1); expire(2);
                 view = (view_until -> view : 0) }
