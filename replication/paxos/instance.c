@@ -185,7 +185,8 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     if (!value_buffer)
         return false;
 
-    if (!i->accepted || !base_slice_equal(i->value_bytes, bytes)) {
+    const bool is_repeated = i->accepted && base_slice_equal(i->value_bytes, bytes);
+    if (!is_repeated) {
         i->first_accepted_ns = repli_now(repl);
         i->epoch = repl_epoch(repl);
     }
@@ -208,7 +209,12 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
             : 0;
     i->fresh_until_ns =
         repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS) + i->allowance_ns;
-    repli_instance_schedule_recovery(repl, i, repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
+
+    /* Between data centres, a recovery may need longer than the initial delay. */
+    repli_instance_schedule_recovery(repl, i,
+                                     is_repeated && repl->has_several_dcs
+                                         ? i->recovery_delay_ns
+                                         : repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
     i->recover_at_ns += i->allowance_ns;
 
     if (i->written) {

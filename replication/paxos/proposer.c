@@ -707,6 +707,10 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
                                     repli_round_count_votes(&p->round, REPLI_VOTE_ROWS_ONLY) >
                                 0;
 
+    /* A promise's lease may be shorter than the round trip to another data centre, so recovery
+     * rounds would outbid each other forever. They yield, and their acceptors back off. */
+    const bool yields = p->is_recovery && p->waits && repl->has_several_dcs;
+
     p->waits = true;
     if (p->phase == PHASE_ACCEPT && p->own) {
         /* Our mutation is certainly not accepted anywhere only if this was its first ACCEPT and
@@ -723,7 +727,7 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
         repli_round_lacks_space(repl, &p->round, &p->write->outcome)) {
         release_promises(repl, p);
         fail_proposal(repl, p, BASE_E_NOSPACE, REPLI_NO_SPACE);
-    } else if (!p->write && !has_competitor && !p->round.outdated) {
+    } else if (!p->write && (!has_competitor || yields) && !p->round.outdated) {
         release_promises(repl, p);
         end_proposal(repl, p, BASE_E_UNAVAILABLE);
     } else {
