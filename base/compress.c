@@ -113,6 +113,34 @@ int base_decompress(enum base_compressor compressor, struct base_slice in, uint8
     return is_exact ? BASE_OK : BASE_E_CORRUPT;
 }
 
+int base_compress_delta(struct base_slice base, struct base_slice in, struct base_buf *out)
+{
+    const size_t capacity = ZSTD_compressBound(in.len);
+    BASE_TRY(base_buf_reserve(out, capacity));
+
+    ZSTD_CCtx *context = ZSTD_createCCtx();
+    size_t len = 0;
+    if (context && !ZSTD_isError(ZSTD_CCtx_refPrefix(context, base.data, base.len)))
+        len = ZSTD_compress2(context, out->data + out->len, capacity, in.data, in.len);
+    ZSTD_freeCCtx(context);
+
+    if (len == 0 || ZSTD_isError(len))
+        return BASE_E_NOMEM;
+    out->len += len;
+    return BASE_OK;
+}
+
+int base_decompress_delta(struct base_slice base, struct base_slice in, uint8_t *out, size_t size)
+{
+    ZSTD_DCtx *context = ZSTD_createDCtx();
+    int rc = BASE_E_NOMEM;
+    if (context && !ZSTD_isError(ZSTD_DCtx_refPrefix(context, base.data, base.len)))
+        rc = ZSTD_decompressDCtx(context, out, size, in.data, in.len) == size ? BASE_OK
+                                                                              : BASE_E_CORRUPT;
+    ZSTD_freeDCtx(context);
+    return rc;
+}
+
 uint32_t base_crc32(uint32_t crc, const void *data, size_t len)
 {
     return (uint32_t)crc32_z(crc, len ? data : (const void *)"", len);

@@ -17,6 +17,8 @@ libreplication_la_SOURCES = \
 	replication/core/consistency.c \
 	replication/core/core.h \
 	replication/core/events.c \
+	replication/core/delta.c \
+	replication/core/delta.h \
 	replication/core/features.c \
 	replication/core/fences.c \
 	replication/core/fences.h \

@@ -131,6 +131,7 @@ static const struct verb {
     [REPL_VERB_CUSTODY] = {&repli_writes_subsystem, true},
     [REPL_VERB_FORWARD] = {&repli_forward_subsystem, false},
     [REPL_VERB_FORWARD_AWAIT] = {&repli_forward_subsystem, false},
+    [REPL_VERB_FORWARD_DELTA] = {&repli_forward_subsystem, false},
     [REPL_VERB_FORWARD_BODY] = {&repli_forward_subsystem, false},
     [REPL_VERB_WRITE_IF] = {&repli_lwt_subsystem, true},
     [REPL_VERB_COUNTER] = {&repli_counter_leader_subsystem, true},

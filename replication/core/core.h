@@ -354,6 +354,8 @@ struct repl {
     uint64_t next_id;                      /* id of the next outgoing message */
     struct repli_transfer *transfers;      /* peers' requests and replies to them, in pieces */
     struct base_hash_table forward_halves; /* peers' requests that are being forwarded */
+    struct repli_bases *bases;             /* of delta.h, or NULL */
+    uint64_t plain_until_ns;               /* no delta is sent before this time */
     /* FIFO of peers' requests that wait until this node has caught up, for example with a later
      * epoch */
     struct repl_inbound *deferred, **deferred_tail;

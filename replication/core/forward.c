@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "replication/core/delta.h"
 #include "replication/core/pieces.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -64,32 +65,54 @@ static void start_as(struct repl *repl, const struct repli_fanout *fanout,
 
 /* Returns how long a member is to wait for the body. The caller must have time left to send it, but
  * a large body that nobody waits for is not sent again, because its link is probably saturated. */
-static uint64_t get_wait_ns(const struct repli_fanout *fanout)
+static uint64_t get_wait_ns(const struct repli_fanout *fanout, bool is_delta)
 {
     const uint64_t wait_ns = WAIT_NS + fanout->body.len * WAIT_NS_PER_BYTE;
-    if (fanout->is_background && fanout->body.len >= LARGE_LEN_MIN)
+    if (fanout->is_background && !is_delta && fanout->body.len >= LARGE_LEN_MIN)
         return fanout->timeout_ns;
     return wait_ns < fanout->timeout_ns / 3 ? wait_ns : fanout->timeout_ns / 3;
 }
 
-/* Starts `count` calls to the members of one data centre. The members take turns as the relay,
- * which spreads the bytes over their connections. */
+/* Returns the index of the relay in the group. The members usually take turns, which spreads the
+ * bytes over their connections. A delta must follow its bases on one connection. */
+static size_t choose_relay(struct repl *repl, const struct repli_bases *bases,
+                           const struct repli_fanout_call *group, size_t count)
+{
+    if (!bases)
+        return count > 1 ? (size_t)(base_random_u64(repl->ports.random) % count) : 0;
+
+    size_t relay = count - 1;
+    while (relay > 0 && !base_uuid_equal(group[relay].member->host_id, bases->relay))
+        relay--;
+    return relay;
+}
+
+/* Starts `count` calls to the members of one data centre. */
 static void start_group(struct repl *repl, const struct repli_fanout *fanout,
                         const struct repli_fanout_call *group, size_t count)
 {
-    uint8_t await[1 + BASE_VARINT_LEN_MAX] = {(uint8_t)fanout->verb};
-    const size_t await_len =
-        (size_t)(base_put_varint(await + 1, get_wait_ns(fanout) / 1000000) - await);
-    struct base_buf message;
+    const struct repli_bases *bases = repli_delta_find(repl, fanout->verb, fanout->body);
+    const size_t relay = choose_relay(repl, bases, group, count);
+    struct base_buf message, delta;
+
+    base_buf_init(&delta, SIZE_MAX);
+    const bool is_delta =
+        bases &&
+        repli_delta_encode(bases, group[relay].member->host_id, fanout->body, &delta) == BASE_OK &&
+        delta.len < fanout->body.len;
 
     base_buf_init(&message, SIZE_MAX);
-    if (count == 1 || base_buf_reserve(&message, HEADER_LEN_MAX + fanout->body.len) != BASE_OK) {
+    if ((count == 1 && !is_delta) ||
+        base_buf_reserve(&message, HEADER_LEN_MAX + fanout->body.len) != BASE_OK) {
         for (size_t i = 0; i < count; i++)
             start_directly(repl, fanout, group[i]);
+        base_buf_fini(&delta);
         return;
     }
 
-    const size_t relay = (size_t)(base_random_u64(repl->ports.random) % count);
+    uint8_t await[1 + BASE_VARINT_LEN_MAX] = {(uint8_t)fanout->verb};
+    const size_t await_len =
+        (size_t)(base_put_varint(await + 1, get_wait_ns(fanout, is_delta) / 1000000) - await);
     base_buf_add_u8(&message, (uint8_t)fanout->verb);
     base_buf_add_u8(&message, (uint8_t)(count - 1));
     for (size_t i = 0; i < count; i++) {
@@ -100,9 +123,11 @@ static void start_group(struct repl *repl, const struct repli_fanout *fanout,
         base_buf_add_varint(&message, group[i].call->id);
     }
 
-    base_buf_add_slice(&message, fanout->body);
-    start_as(repl, fanout, group[relay], REPL_VERB_FORWARD, base_buf_view(&message));
+    base_buf_add_slice(&message, is_delta ? base_buf_view(&delta) : fanout->body);
+    start_as(repl, fanout, group[relay], is_delta ? REPL_VERB_FORWARD_DELTA : REPL_VERB_FORWARD,
+             base_buf_view(&message));
     base_buf_fini(&message);
+    base_buf_fini(&delta);
 }
 
 void repli_fanout_flush(struct repl *repl, struct repli_fanout *fanout)
@@ -149,6 +174,25 @@ static void put_key(uint8_t key[KEY_LEN], const struct base_message *request, ui
     memcpy(key + 12, request->sender.bytes, sizeof request->sender.bytes);
 }
 
+static void ask_for_body(struct repl *repl, struct repl_inbound *in)
+{
+    repli_reply_as(repl, in, REPL_VERB_FORWARD_AWAIT, 0, (struct base_slice){0});
+}
+
+/* Replaces a delta by its body, which `in` then owns. Returns false if that is impossible. */
+static bool restore_body(struct repl *repl, struct repl_inbound *in, struct base_slice *body)
+{
+    struct base_buf restored;
+    base_buf_init_shared(&restored, SIZE_MAX / 2);
+    const bool is_restored = repli_delta_decode(repl, *body, &restored);
+    if (is_restored) {
+        *body = base_buf_view(&restored);
+        in->message.shared = in->forwarded = base_buf_share(&restored);
+    }
+    base_buf_fini(&restored);
+    return is_restored;
+}
+
 /* Passes the body of a FORWARD to the other members, and handles it. */
 static void handle_forward(struct repl *repl, struct repl_inbound *in)
 {
@@ -167,8 +211,13 @@ static void handle_forward(struct repl *repl, struct repl_inbound *in)
         return;
     }
 
+    struct base_slice body = base_slice(reader.next, base_reader_left(&reader));
+    if (in->message.verb == REPL_VERB_FORWARD_DELTA && !restore_body(repl, in, &body)) {
+        ask_for_body(repl, in);
+        return;
+    }
+
     /* A member that gets no body, for whatever reason, asks the caller for it. */
-    const struct base_slice body = base_slice(reader.next, base_reader_left(&reader));
     const uint8_t no_key[KEY_LEN] = {0};
     struct base_buf message;
     base_buf_init(&message, SIZE_MAX);
@@ -187,11 +236,6 @@ static void handle_forward(struct repl *repl, struct repl_inbound *in)
     in->message.verb = verb;
     in->message.body = body;
     repl->on_request(repl, in);
-}
-
-static void ask_for_body(struct repl *repl, struct repl_inbound *in)
-{
-    repli_reply(repl, in, (struct base_slice){0});
 }
 
 static void half_free(struct repl *repl, struct half *half)
@@ -293,7 +337,7 @@ static void handle_body(struct repl *repl, struct repl_inbound *in)
 
 static void forward_handle(struct repl *repl, struct repl_inbound *in)
 {
-    if (in->message.verb == REPL_VERB_FORWARD)
+    if (in->message.verb == REPL_VERB_FORWARD || in->message.verb == REPL_VERB_FORWARD_DELTA)
         handle_forward(repl, in);
     else if (in->message.verb == REPL_VERB_FORWARD_AWAIT)
         handle_await(repl, in);
@@ -306,6 +350,7 @@ static void forward_close(struct repl *repl)
     BASE_HASH_FOREACH (struct half, half, &repl->forward_halves, by_key)
         on_half_expired(repl, &half->timer);
     base_hash_fini(&repl->forward_halves);
+    repli_delta_close(repl);
 }
 
 const struct repli_subsystem repli_forward_subsystem = {

@@ -44,8 +44,8 @@ void repli_fanout_add(struct repl *repl, struct repli_fanout *fanout, struct rep
 /* Starts the calls that have been added but not started. Call it before the event ends. */
 void repli_fanout_flush(struct repl *repl, struct repli_fanout *fanout);
 
-/* Handles FORWARD, FORWARD_AWAIT and FORWARD_BODY. A request whose body is complete enters
- * repl_on_request() again, with its own verb. */
+/* Handles FORWARD, FORWARD_DELTA (delta.h), FORWARD_AWAIT and FORWARD_BODY. A request whose body is
+ * complete enters repl_on_request() again, with its own verb. */
 extern const struct repli_subsystem repli_forward_subsystem;
 
 #endif

@@ -13,6 +13,8 @@
 
 #include <stdlib.h>
 
+#define PLAIN_NS UINT64_C(1000000000)
+
 /* Outgoing requests. */
 
 /* A request that is being sent in pieces, or a reply that is being received in pieces. */
@@ -232,6 +234,9 @@ static void send_unwrapped(struct repl *repl, struct repli_call *call)
         repli_call_end(repl, call, BASE_E_TIMEOUT, NULL);
         return;
     }
+
+    /* The member may lack the bases of the next deltas too. Plain requests replace them. */
+    repl->plain_until_ns = repli_now(repl) + PLAIN_NS;
 
     renew_id(repl, call);
     struct base_message message = new_message(repl, call->verb, call->id, call->wrapped);

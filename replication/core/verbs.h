@@ -59,6 +59,7 @@ enum repl_verb {
     REPL_VERB_FORWARD = 35,       /* a request, and the members that await its body → its reply */
     REPL_VERB_FORWARD_AWAIT = 36, /* a request without its body → its reply, or empty: send it */
     REPL_VERB_FORWARD_BODY = 37,  /* one-way: the body for a FORWARD_AWAIT */
+    REPL_VERB_FORWARD_DELTA = 38, /* as FORWARD, with a delta in place of the body */
     /* replication/write/custody.c */
     REPL_VERB_CUSTODY = 27, /* mutations that the receiver owes to other data centres → empty */
     /* replication/gossip/rollback.c */

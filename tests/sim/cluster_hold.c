@@ -78,6 +78,7 @@ static enum ch_kind classify_verb(unsigned verb)
     case REPL_VERB_WRITE:
     case REPL_VERB_WRITE_BATCH:
     case REPL_VERB_FORWARD:
+    case REPL_VERB_FORWARD_DELTA:
     case REPL_VERB_FORWARD_AWAIT:
     case REPL_VERB_FORWARD_BODY:
     case REPL_VERB_CUSTODY:
