@@ -64,6 +64,7 @@ libreplication_la_SOURCES = \
 	replication/leader/leader.h \
 	replication/leader/leader_private.h \
 	replication/leader/leases.c \
+	replication/leader/move.c \
 	replication/leader/queue.c \
 	replication/leader/rows.c \
 	replication/lwt/evaluate.c \

@@ -241,6 +241,7 @@ int pages_client_open(const struct pages_store_config *config, struct pages_call
     *client = (struct pages_client){.host = {&ops, node_real_clock(), node_real_random(), ""},
                                     .callbacks = callbacks,
                                     .config = *config,
+                                    .leader = MODEL_DB_NEAREST_REPLICA,
                                     .fork_count = process_fork_count};
     client->config.shared_leader = &client->leader;
     name_host(&client->host);

@@ -43,6 +43,7 @@ enum {
     DECLINED_MS = 250,  /* for which reads bypass a leader that has declined one */
     AVOIDED_MS = 10000, /* for which no reply leads back to a replica that has failed */
     AVOIDED_MAX = 16,
+    DISTANT_MS = 1000, /* for the round trips of a leader among several data centres */
 };
 
 enum call {
@@ -750,6 +751,12 @@ static int ask_leader(struct store *s, const struct model_db_request *request,
     const uint64_t wait_ns = request->kind == MODEL_DB_SWAP ? 0 : request->wait_ns;
     policy->timeout_ms +=
         (unsigned)(wait_ns / 1000000) + get_extra_ms(s, TRAFFIC_UPLOAD, bytes.len);
+
+    /* The previous request does not predict this one, which may cross an ocean several times. Every
+     * option but the class is a data centre or the single replication factor. */
+    if (model_schema_keyspace(s->tables.schema, s->tables.head->keyspace)->replication.count > 2)
+        policy->timeout_ms += DISTANT_MS;
+
     const bool uses_messenger =
         request->kind == MODEL_DB_AWAIT && s->messenger && !is_avoided(s, s->messenger - 1);
     policy->replica = uses_messenger ? s->messenger : s->leader + 1;
@@ -829,6 +836,7 @@ int pages_store_open(const struct pages_store_config *config, struct pages_store
     s->port.queues_swaps = !config->node->backend->queues_proposals ||
                            config->node->backend->queues_proposals(config->node);
     s->config = *config;
+    s->leader = MODEL_DB_NEAREST_REPLICA;
     set_window(s, TRAFFIC_UPLOAD, WINDOW_FIRST);
     set_window(s, TRAFFIC_DOWNLOAD, 2 * WINDOW_FIRST);
     set_window(s, TRAFFIC_DELETION, WINDOW_MAX);

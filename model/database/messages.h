@@ -12,9 +12,22 @@
 
 #include "model/database/head.h"
 
-/* No lease lasts longer than this, which includes the margin for clocks. */
+/* The usual length of a lease, and the greatest. Both include the margin for clocks. Only a cluster
+ * with several data centres exceeds the first (docs/decisions/0165). */
 #define MODEL_DB_LEASE_NS UINT64_C(200000000)
+#define MODEL_DB_LEASE_NS_MAX UINT64_C(2000000000)
 #define MODEL_DB_WAIT_NS_MAX UINT64_C(400000000)
+
+/* A client asks for the replica at this place until it knows the leader. A place beyond the last
+ * replica selects one in the client's data centre. Nodes of release 0.7.0 and the driver take the
+ * place modulo the number of replicas, which gives the first for all usual numbers. */
+enum { MODEL_DB_NEAREST_REPLICA = 240 };
+
+/* Returns the length of the longest lease that an acceptor grants to a leader. */
+static inline uint64_t model_db_get_longest_lease_ns(bool has_several_dcs)
+{
+    return has_several_dcs ? MODEL_DB_LEASE_NS_MAX : MODEL_DB_LEASE_NS;
+}
 
 /* Returns for how long its holder may rely on a lease that its grantor observes for `ns`. The
  * difference allows their clocks to differ in rate by 3 %. */
@@ -46,7 +59,9 @@ struct model_db_request {
      * once, or grants `lease` and keeps the ticket for at least this long, and until the
      * request's connection has closed. */
     uint64_t wait_ns;
-    uint64_t waited_ns;       /* since the ticket first asked for the turn; it orders the queue */
+    /* The time since the ticket first asked for the turn, which orders the queue. In a READ or a
+     * WATCH, this is instead the client's latest round trip to the leader, or 0. */
+    uint64_t waited_ns;
     uint64_t distrusts_clock; /* the reply must not rest on the leader's own lease */
     uint64_t slot;            /* of a SWAP */
     struct model_db_ticket ticket;

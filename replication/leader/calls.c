@@ -7,17 +7,22 @@
 
 #include "model/schema/database.h"
 #include "model/schema/schema.h"
+#include "replication/core/delta.h"
 #include "replication/leader/leader.h"
 #include "replication/leader/leader_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-enum { HOPS_MAX = 3, REQUEST_OVERHEAD_BYTES = 2048 };
+enum { REQUEST_OVERHEAD_BYTES = 2048 };
+/* One byte of a LEADER message has the hops in its low bits, and the home above them. */
+enum { HOPS_BITS = 2, HOME_MAX = UINT8_MAX >> HOPS_BITS };
 #define EARLY_REPLY_NS (50 * REPLI_LEADER_MS)
 #define PROBE_INTERVAL_NS (100 * REPLI_LEADER_MS)
 #define PROBE_TIMEOUT_NS (400 * REPLI_LEADER_MS)
+#define DISTANT_PROBE_TIMEOUT_NS (1500 * REPLI_LEADER_MS) /* it may have to connect first */
 #define UNREACHABLE_NS (5000 * REPLI_LEADER_MS)
+#define DIRECT_NS (30000 * REPLI_LEADER_MS)
 #define TIMEOUT_NS_MAX (15000 * REPLI_LEADER_MS)
 
 const struct model_table *repli_leader_find_head(const struct repl *repl, struct base_uuid id)
@@ -42,6 +47,18 @@ struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid 
     while (k && !base_uuid_equal(k->table_id, head_id))
         k = LIST_NEXT(k, link);
     return k;
+}
+
+int repli_leader_find_distant_home(struct repli_leader *k, const struct repli_leader_request *r)
+{
+    const struct ring_set *replicas = repli_leader_get_replicas(k->repl, k->table);
+    if (!replicas || !r->home || r->home > replicas->count)
+        return -1;
+
+    const int member = replicas->members[r->home - 1];
+    const struct base_uuid host_id = k->repl->ring->members[member].host_id;
+    return repli_standing_is_distant(k->repl, host_id) && repl_is_alive(k->repl, host_id) ? member
+                                                                                          : -1;
 }
 
 int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id)
@@ -72,13 +89,36 @@ static void detach(struct repl *repl, struct repli_leader_request *r)
     r->leader = NULL;
 }
 
-static void finish_call(struct repl_leader_call *call, int rc, struct base_slice reply_or_text)
+/* A driver counts only the replicas in its own data centre. If the leader is one of them, this
+ * changes its place in a reply accordingly. */
+static void localize_place(struct repl *repl, const struct repl_leader_call *call, uint8_t *reply)
+{
+    const struct model_table *head = repli_leader_find_head(repl, call->table_id);
+    const struct ring_set *replicas = head ? repli_leader_get_replicas(repl, head) : NULL;
+    uint8_t *place = reply + offsetof(struct model_db_reply, replica);
+    if (!replicas || !repl_placement(repl, head->keyspace)->per_dc || *place > replicas->count)
+        return;
+
+    uint8_t local_count = 0;
+    bool is_local = false;
+    for (size_t i = 0; i < *place; i++) {
+        is_local = !repli_is_remote(repl, &repl->ring->members[replicas->members[i]]);
+        local_count += is_local;
+    }
+    *place = is_local ? local_count : *place;
+}
+
+static void finish_call(struct repl *repl, struct repl_leader_call *call, int rc,
+                        struct base_slice reply_or_text)
 {
     base_err_clear(&call->result);
     if (rc != BASE_OK)
         base_err_set(&call->result, rc, "%.*s", BASE_SLICE_ARG(reply_or_text));
     else if (base_buf_put_slice(call->reply, reply_or_text) != BASE_OK)
         base_err_set(&call->result, BASE_E_UNKNOWN, "out of memory while receiving a reply");
+    else if (repl->has_several_dcs && call->connection &&
+             reply_or_text.len >= sizeof(struct model_db_reply))
+        localize_place(repl, call, call->reply->data + call->reply->len - reply_or_text.len);
     call->done(call);
 }
 
@@ -93,7 +133,7 @@ void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int
         rc = BASE_E_UNKNOWN;
 
     if (!r->in) {
-        finish_call(r->call, rc, reply_or_text);
+        finish_call(repl, r->call, rc, reply_or_text);
     } else if (rc == BASE_OK) {
         struct base_buf body;
         base_buf_init(&body, SIZE_MAX / 2);
@@ -144,6 +184,9 @@ static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
     if (reply && rc != BASE_OK && (rc = repli_failure_get(reply, &detail, &text)) == BASE_E_CORRUPT)
         rc = BASE_E_UNKNOWN;
 
+    if (rc != BASE_OK && rc != BASE_E_CONDITION && r->body.commit.len)
+        repl->leaders->direct_until_ns = repli_now(repl) + DIRECT_NS;
+
     struct repli_leader *k = repli_leader_get(repl, r->call->table_id);
     if (k && rc == BASE_OK && base_uuid_equal(k->standing->successor, rpc->to))
         k->standing->successor_seen_ns = repli_uptime(repl);
@@ -174,13 +217,17 @@ void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, siz
     base_buf_add(&body, &call->table_id, sizeof call->table_id);
     base_buf_add_le64(&body, call->epoch);
     base_buf_add_le64(&body, call->client);
-    base_buf_add_u8(&body, r->hops + 1);
+    const unsigned home = repl_has_feature(repl, REPL_FEATURE_FORWARDING) ? r->home : 0;
+    base_buf_add_u8(&body, (uint8_t)(home << HOPS_BITS | (r->hops + 1u)));
     base_buf_add_slice(&body, call->request);
 
-    if (base_buf_end(&body) != BASE_OK || r->hops >= HOPS_MAX || age_ns >= call->timeout_ns) {
+    if (base_buf_end(&body) != BASE_OK || r->hops >= REPLI_LEADER_HOPS_MAX ||
+        age_ns >= call->timeout_ns) {
         repli_leader_respond(repl, r, BASE_E_UNAVAILABLE,
                              BASE_SLICE_LIT("the replicas have not agreed on a leader yet"));
     } else {
+        if (r->leader && r->body.commit.len)
+            repli_delta_set_base(repl, call->table_id, REPLI_BASE_COMMIT, r->body.commit, NULL);
         detach(repl, r);
         TAILQ_INSERT_TAIL(&repl->leaders->routed, r, link);
         r->rpc = (struct repli_call){.done = on_forwarded, .is_held = true};
@@ -231,11 +278,43 @@ void repli_leader_probe(struct repli_leader *k, size_t member)
 
     k->next_probe_ns = UINT64_MAX;
     k->probe = (struct repli_call){.done = on_probed};
-    repli_call_start(k->repl, &k->probe, repli_member_peer(k->repl, member), REPL_LANE_POINT,
-                     REPL_VERB_LEADER, (struct base_slice){0}, PROBE_TIMEOUT_NS);
+    const struct repli_peer peer = repli_member_peer(k->repl, member);
+    repli_call_start(k->repl, &k->probe, peer, REPL_LANE_POINT, REPL_VERB_LEADER,
+                     (struct base_slice){0},
+                     repli_standing_is_distant(k->repl, peer.host_id) ? DISTANT_PROBE_TIMEOUT_NS
+                                                                      : PROBE_TIMEOUT_NS);
 }
 
 /* Arrival. */
+
+/* Returns repli_leader_request.home for a client of this node: the node itself, or else the first
+ * live replica in its data centre. */
+static uint8_t find_home(const struct repl *repl, const struct ring_set *replicas)
+{
+    uint8_t home = 0;
+    for (uint8_t i = 0; i < replicas->count && i < HOME_MAX; i++) {
+        const struct ring_member *m = &repl->ring->members[replicas->members[i]];
+        if (repli_is_self(repl, m->host_id) ||
+            (!home && base_slice_equal(m->dc, repl->config.dc) && repl_is_alive(repl, m->host_id)))
+            home = i + 1;
+    }
+    return home;
+}
+
+/* Returns the place of the first replica to try. A commit leaves the data centre through one of
+ * them, so that the leader need not send it back (replication/core/delta.h). A writer that asks to
+ * keep its turn takes the direct way, because it would lose the turn otherwise. */
+static size_t choose_replica(const struct repl *repl, const struct repli_leader_request *r,
+                             const struct ring_set *replicas)
+{
+    const size_t asked = r->call->replica;
+    const bool goes_through_home =
+        asked >= replicas->count ||
+        (r->body.commit.len && !r->body.wait_ns &&
+         repli_now(repl) >= repl->leaders->direct_until_ns &&
+         repli_is_remote(repl, &repl->ring->members[replicas->members[asked]]));
+    return goes_through_home && r->home && !r->in ? r->home - 1u : asked;
+}
 
 /* Passes the request on, or returns the error with which it is refused. */
 static int route(struct repl *repl, struct repli_leader_request *r, struct base_err *err)
@@ -255,6 +334,8 @@ static int route(struct repl *repl, struct repli_leader_request *r, struct base_
     if (repli_write_check_allowed(repl, !r->in || repl->draining, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "leader");
 
+    if (!r->in)
+        r->home = find_home(repl, replicas);
     r->due_ns = r->arrived_ns + (r->body.kind == MODEL_DB_SWAP ? 0 : r->body.wait_ns);
     if (ring_set_has(replicas, repli_self_index(repl))) {
         struct repli_leader *k = repli_leader_find(repl, head);
@@ -266,7 +347,7 @@ static int route(struct repl *repl, struct repli_leader_request *r, struct base_
     }
 
     /* If all replicas seem to be down, the report of liveness may be outdated. */
-    size_t at = call->replica;
+    size_t at = choose_replica(repl, r, replicas);
     for (unsigned i = 0; i < replicas->count; i++, at++)
         if (repl_is_alive(repl,
                           repl->ring->members[replicas->members[at % replicas->count]].host_id))
@@ -312,7 +393,7 @@ void repl_leader_call_start(struct repl *repl, struct repl_leader_call *call)
         r->call = call;
         start_request(repl, r);
     } else {
-        finish_call(call, BASE_E_OVERLOADED, BASE_SLICE_LIT(REPLI_WRITE_OVERLOADED));
+        finish_call(repl, call, BASE_E_OVERLOADED, BASE_SLICE_LIT(REPLI_WRITE_OVERLOADED));
     }
     repli_event_end(repl);
 }
@@ -339,7 +420,8 @@ static void handle(struct repl *repl, struct repl_inbound *in)
     r->own_call = call;
     r->call = &r->own_call;
     r->in = in;
-    r->hops = hops;
+    r->hops = hops & ((1 << HOPS_BITS) - 1);
+    r->home = hops >> HOPS_BITS;
     start_request(repl, r);
 }
 

@@ -14,10 +14,9 @@ enum {
     CROWD_MIN =
         2, /* behind fewer waiters, an AWAIT has no time for the detour through a messenger */
 };
-#define RENEWAL_NS (80 * REPLI_LEADER_MS)     /* of the leader's own lease, while it is in use */
-#define EXTENSION_NS (40 * REPLI_LEADER_MS)   /* the least that is worth a reply to a WATCH */
-#define FOLLOWING_NS (5000 * REPLI_LEADER_MS) /* for which readers go to an idle leader */
-#define IDLE_NS (30000 * REPLI_LEADER_MS)     /* after which a leader gives up its ballot */
+#define RENEWAL_NS (80 * REPLI_LEADER_MS)   /* of the leader's own lease, while it is in use */
+#define EXTENSION_NS (40 * REPLI_LEADER_MS) /* the least that is worth a reply to a WATCH */
+#define IDLE_NS REPLI_STANDING_IDLE_NS
 
 #define FOREACH_REQUEST(r, k)                                                                      \
     for (struct repli_leader_request *r = TAILQ_FIRST(&(k)->requests), *next_;                     \
@@ -210,7 +209,9 @@ static void serve_requests(struct repli_leader *k)
         return;
     }
 
-    const uint64_t renewal_ns = k->standing->began_ns + RENEWAL_NS;
+    const uint64_t fifth_ns = k->standing->lease_ns / 5;
+    const uint64_t renewal_ns =
+        k->standing->began_ns + (fifth_ns > RENEWAL_NS ? fifth_ns : RENEWAL_NS);
     const bool is_in_use = !TAILQ_EMPTY(&k->requests) || k->used_ns > renewal_ns;
     bool needs_round = is_in_use && k->now_ns >= renewal_ns;
     FOREACH_REQUEST (r, k)
@@ -238,23 +239,18 @@ static void announce_turn(struct repli_leader *k)
     }
 }
 
-/* Returns the member that has recently had the ballot and should get the request, or -1. Readers
- * follow it for longer, so that they do not take the ballot away between two writes. */
-static int find_recent_leader(const struct repli_leader *k, const struct repli_leader_request *r)
+/* The sender of a request has just shown that it is not the leader, so it gets the request back
+ * only to learn that it is the successor. */
+static bool can_forward(const struct repli_leader *k, const struct repli_leader_request *r,
+                        int member)
 {
-    const struct repli_standing *standing = k->standing;
-    const uint64_t age_max_ns = r->body.kind < MODEL_DB_AWAIT ? FOLLOWING_NS : MODEL_DB_LEASE_NS;
-    if (k->now_ns >= standing->successor_seen_ns + age_max_ns ||
-        (r->in && base_uuid_equal(r->in->message.sender, standing->successor)))
-        return -1;
-    return ring_member_find(k->repl->ring, standing->successor);
-}
+    if (member < 0)
+        return false;
 
-static bool can_reach(const struct repli_leader *k, int member)
-{
-    return member >= 0 &&
-           (k->now_ns >= k->unreachable_until_ns ||
-            !base_uuid_equal(k->repl->ring->members[member].host_id, k->unreachable));
+    const struct base_uuid host_id = k->repl->ring->members[member].host_id;
+    const bool is_heir = k->has_ceded && base_uuid_equal(host_id, k->writers_home);
+    return (is_heir || !r->in || !base_uuid_equal(r->in->message.sender, host_id)) &&
+           (k->now_ns >= k->unreachable_until_ns || !base_uuid_equal(host_id, k->unreachable));
 }
 
 /* Leaves the requests to another leader, or acquires the ballot for them. */
@@ -265,8 +261,8 @@ static void seek_ballot(struct repli_leader *k)
     /* Mere readers take the ballot neither from a leader nor from writers that bypass it. */
     const bool is_taken = leased >= 0 || k->now_ns < k->standing->rivalry_until_ns;
     FOREACH_REQUEST (r, k) {
-        const int other = leased >= 0 ? leased : find_recent_leader(k, r);
-        if (can_reach(k, other)) {
+        const int other = leased >= 0 ? leased : repli_leader_find_preferred(k, r);
+        if (can_forward(k, r, other)) {
             repli_leader_probe(k, (size_t)other);
             repli_leader_forward(k->repl, r, (size_t)other);
         } else if (r->body.kind == MODEL_DB_WATCH) {
@@ -297,6 +293,7 @@ static void step_once(struct repli_leader *k)
     k->now_ns = repli_uptime(k->repl);
     k->wake_ns = k->used_ns + IDLE_NS > k->now_ns ? k->used_ns + IDLE_NS : k->now_ns + RENEWAL_NS;
     repli_leader_expire_leases(k);
+    repli_leader_choose_lease(k);
     if (!k->table)
         refuse_all(k, BASE_E_UNAVAILABLE, "the node has stopped keeping the database; retry");
 
@@ -360,9 +357,12 @@ static void on_timer(struct repl *repl, struct repli_timer *timer)
 static void finish_write(struct repli_leader *k, const struct base_err *result)
 {
     struct repli_leader_request *r = k->swapper;
+    const uint64_t sequence = k->state.tip.sequence;
     k->swapper = NULL;
     if (base_err_code(result) == BASE_OK && k->next.version != k->state.version)
         repli_leader_adopt_state(k, r);
+    if (r && k->table && k->state.tip.sequence != sequence)
+        repli_leader_note_commit(k, r);
 
     if (r && base_err_code(result) == BASE_OK && k->table)
         reply(k, r);
@@ -380,6 +380,7 @@ static void note_leadership(struct repli_leader *k)
                          k->state.tip.sequence);
     }
     k->has_led = true;
+    k->has_ceded = false;
     k->standing->successor = (struct base_uuid){0};
 }
 
@@ -419,6 +420,7 @@ void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r)
     TAILQ_INSERT_TAIL(&k->requests, r, link);
 
     repli_leader_end_lease(k, r->body.ended_lease);
+    repli_leader_note_reader(k, r);
     repli_leader_note_writer(k, r);
     if (r->body.kind < MODEL_DB_AWAIT && exceeds_share(k, r->call->client))
         decline(k, r);

@@ -14,6 +14,8 @@ enum { REPLI_LEADER_CLIENTS_MAX = 4096 };
 /* The most leases of one role or process, which can have twice as many reads waiting. Each step
  * visits them all, so more would slow the writers. */
 enum { REPLI_LEADER_SHARE_MAX = 256 };
+/* The most times that a request is sent from one node to another. */
+enum { REPLI_LEADER_HOPS_MAX = 3 };
 
 /* A client's request, from its arrival to its reply. A leader holds it, or it is being
  * forwarded. */
@@ -29,7 +31,9 @@ struct repli_leader_request {
     uint64_t ballot;
     struct base_buf early_reply;
     struct repli_timer timer;
-    uint8_t hops;     /* how often it has been sent */
+    uint8_t hops; /* how often it has been sent */
+    /* The place, from 1, of a replica in the data centre of the client, or 0 if none is known. */
+    uint8_t home;
     bool is_in_doubt; /* it is a SWAP that an unreachable leader may have applied */
 
     struct model_db_request body;
@@ -47,6 +51,7 @@ struct repli_writer {
 
 struct repli_lease {
     uint64_t id, client, until_ns;
+    uint64_t length_ns; /* the most that it has ever had left */
     bool is_recalled, has_ended;
 };
 
@@ -79,6 +84,12 @@ struct repli_leader {
     uint64_t unreachable_until_ns;
     bool has_led;
 
+    /* The latest commits have all come from the data centre of this replica, which is not the
+     * leader's. */
+    struct base_uuid writers_home;
+    unsigned distant_commit_count;
+    bool has_ceded; /* it has given its last ballot up in favour of `writers_home` */
+
     /* The head. These are valid while the leader has a ballot that is not broken. */
     struct repli_leader_row rows[MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX];
     struct model_db_state state, next; /* `next` is being drafted or written */
@@ -101,6 +112,8 @@ struct repli_leader {
 
     struct repli_lease *leases;
     size_t lease_count, lease_capacity;
+    /* The round trip of the most distant reader, and the time at which it is forgotten. */
+    uint64_t reach_ns, reach_until_ns;
     uint64_t quiet_until_ns; /* no lease is granted until then, because a commit is expected */
     uint64_t blocked_ns;     /* since when a write has been waiting for leases, or 0 */
     /* What clients owe for delaying writes, by their hash. The debt is repaid at `until_ns`. */
@@ -113,6 +126,8 @@ struct repli_leaders {
     LIST_HEAD(, repli_leader) all;
     size_t count, row_bytes;
     struct repli_leader_requests routed; /* those that no leader of this node holds */
+    /* After a failed commit, the next ones take no detour until this time of repli_now(). */
+    uint64_t direct_until_ns;
 };
 
 /* Makes the step in progress schedule another one no later than `at_ns`. */
@@ -134,6 +149,8 @@ const struct model_table *repli_leader_find_head(const struct repl *repl, struct
 const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct model_table *head);
 /* Returns this node's leader for the head, or NULL. */
 struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid head_id);
+/* Returns the member that r->home names if it is alive and in another data centre, or else -1. */
+int repli_leader_find_distant_home(struct repli_leader *k, const struct repli_leader_request *r);
 /* These take a request away from its leader. The first ends it with a reply or with an error. */
 void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text);
@@ -151,6 +168,15 @@ void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r);
 /* Breaks the ballot after a change of the schema or the ring, or to shut down. */
 void repli_leader_reset(struct repli_leader *k);
 void repli_leader_free(struct repli_leader *k);
+
+/* move.c */
+
+/* Returns true if the leader would move to another data centre after a commit of `r`. */
+bool repli_leader_would_move(struct repli_leader *k, const struct repli_leader_request *r);
+/* Records that `r` has committed, and may give up the ballot in favour of its data centre. */
+void repli_leader_note_commit(struct repli_leader *k, const struct repli_leader_request *r);
+/* Returns the member that should get the request although it holds no lease, or -1. */
+int repli_leader_find_preferred(struct repli_leader *k, const struct repli_leader_request *r);
 
 /* rows.c */
 
@@ -190,6 +216,10 @@ void repli_leader_put_names(const struct repli_leader *k, struct base_buf *out);
 
 /* leases.c */
 
+/* Sets the length of the lease for which the next round asks. */
+void repli_leader_choose_lease(struct repli_leader *k);
+/* Records what a new request says of its reader's distance. */
+void repli_leader_note_reader(struct repli_leader *k, struct repli_leader_request *r);
 /* Returns the lease with this ID, or NULL. The pointer is valid until the next of these calls. */
 struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id);
 /* Grants or extends the lease that `r` asks for, if it may. Returns model_db_reply.lease_ns. */

@@ -5,9 +5,46 @@
 /* A transaction that lasts longer than this renews its turn, and readers get leases again. */
 #define QUIET_NS (50 * REPLI_LEADER_MS)
 /* A delay of d costs a client d * d / DEBT_SCALE_NS, which is 20 s for a whole lease. The allowance
- * covers one such delay, so that the death of one process costs the rest of its role nothing. */
+ * covers one such delay, so that the death of one process costs the rest of its role nothing. The
+ * delay of a long lease counts as the same fraction of a usual one. */
 #define DEBT_SCALE_NS (2 * REPLI_LEADER_MS)
 #define DEBT_ALLOWED_NS (21000 * REPLI_LEADER_MS)
+
+/* A reader has a lease without gaps if that lasts for four round trips: one in which the leader
+ * obtains it, one until it has the next, and two in which the reader asks for that and hears of it.
+ * The rest is a margin. */
+#define LEASE_TRIPS 5u
+#define LEASE_SLACK_NS (100 * REPLI_LEADER_MS)
+
+void repli_leader_choose_lease(struct repli_leader *k)
+{
+    const uint64_t reach_ns = k->now_ns < k->reach_until_ns ? k->reach_ns : 0;
+    const uint64_t trip_ns = reach_ns > k->standing->round_ns ? reach_ns : k->standing->round_ns;
+    uint64_t ns = LEASE_TRIPS * (trip_ns - trip_ns % REPLI_LEADER_MS) + LEASE_SLACK_NS;
+
+    if (ns <= MODEL_DB_LEASE_NS || !repl_has_feature(k->repl, REPL_FEATURE_FORWARDING))
+        ns = MODEL_DB_LEASE_NS;
+    else if (ns > model_db_get_longest_lease_ns(k->repl->has_several_dcs))
+        ns = model_db_get_longest_lease_ns(k->repl->has_several_dcs);
+    k->standing->lease_ns = ns;
+}
+
+void repli_leader_note_reader(struct repli_leader *k, struct repli_leader_request *r)
+{
+    const uint64_t trip_ns =
+        r->body.waited_ns < MODEL_DB_LEASE_NS_MAX ? r->body.waited_ns : MODEL_DB_LEASE_NS_MAX;
+    if (r->body.kind > MODEL_DB_WATCH || !r->body.lease ||
+        (k->now_ns < k->reach_until_ns && trip_ns < k->reach_ns / 4 * 3))
+        return;
+
+    const uint64_t previous_ns = k->standing->lease_ns;
+    k->reach_ns = trip_ns;
+    k->reach_until_ns = k->now_ns + MODEL_DB_LEASE_NS_MAX;
+    repli_leader_choose_lease(k);
+
+    /* The present lease is too short for this reader, so its reply waits for the next round. */
+    r->body.distrusts_clock |= k->standing->lease_ns > 2 * previous_ns;
+}
 
 struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id)
 {
@@ -59,13 +96,15 @@ uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_re
                                sizeof *k->leases) != BASE_OK)
             return 0;
         lease = &k->leases[k->lease_count++];
-        *lease = (struct repli_lease){.id = r->body.lease, .client = client};
+        *lease = (struct repli_lease){r->body.lease, client, .length_ns = MODEL_DB_LEASE_NS};
     }
     if (lease->is_recalled)
         return 0;
 
     BASE_ASSERT(k->standing->phase > REPLI_STANDING_ACQUIRING); /* invariant 2 */
     lease->until_ns = until_ns;
+    if (lease->length_ns < until_ns - k->now_ns)
+        lease->length_ns = until_ns - k->now_ns;
     return until_ns - r->arrived_ns;
 }
 
@@ -75,7 +114,7 @@ static void end_lease(struct repli_leader *k, struct repli_lease *lease)
 {
     struct repli_debt *debt = get_debt(k, lease->client);
     if (k->blocked_ns && !lease->has_ended) {
-        if (debt->blocked_ns != k->blocked_ns && k->now_ns >= k->blocked_ns + MODEL_DB_LEASE_NS / 2)
+        if (debt->blocked_ns != k->blocked_ns && k->now_ns >= k->blocked_ns + lease->length_ns / 2)
             REPLI_LEADER_LOG(k, BASE_LOG_INFO, "a recalled lease has delayed a write by %u ms",
                              (unsigned)((k->now_ns - k->blocked_ns) / REPLI_LEADER_MS));
         if (debt->blocked_ns != k->blocked_ns)
@@ -83,7 +122,8 @@ static void end_lease(struct repli_leader *k, struct repli_lease *lease)
         debt->blocked_ns = k->blocked_ns;
 
         const uint64_t end_ns = lease->until_ns < k->now_ns ? lease->until_ns : k->now_ns;
-        const uint64_t delay_ns = end_ns > k->blocked_ns ? end_ns - k->blocked_ns : 0;
+        const uint64_t delay_ns = (end_ns > k->blocked_ns ? end_ns - k->blocked_ns : 0) *
+                                  MODEL_DB_LEASE_NS / lease->length_ns;
         debt->until_ns = debt->earlier_ns + delay_ns * delay_ns / DEBT_SCALE_NS;
     }
     lease->is_recalled = lease->has_ended = true;

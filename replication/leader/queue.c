@@ -153,9 +153,10 @@ bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_reques
              next->admitted != k->arrivals.version)
         return false;
 
-    /* Only a lone writer may keep its turn, and only if this node would notice its exit. */
+    /* Only a lone writer may keep its turn, and only if this node would notice its exit and
+     * remains the leader. */
     if (asks_to_stay(r) && queue->count &&
-        (k->writer_count > 1 || queue->count > 1 || !is_direct(r)))
+        (k->writer_count > 1 || queue->count > 1 || !is_direct(r) || repli_leader_would_move(k, r)))
         queue->count--;
 
     /* The last place is left to an arrival that does not know of this writer. */
@@ -212,7 +213,7 @@ void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_
     k->idle_holder = is_kept ? REPLI_HOLDER_CONNECTED : REPLI_HOLDER_UNAWARE;
     k->idle_connection = is_kept ? r->call->connection : 0;
     k->idle_until_ns = is_kept     ? k->now_ns + r->body.wait_ns
-                       : is_absent ? k->now_ns + MODEL_DB_LEASE_NS
+                       : is_absent ? k->now_ns + k->standing->lease_ns
                                    : 0;
     if (is_checkpoint)
         repli_leader_drop_rows(k, MODEL_DB_SLOT_LOG, true);

@@ -3,6 +3,7 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/row.h"
+#include "replication/core/delta.h"
 #include "replication/leader/leader_private.h"
 
 /* Beyond this, the leaders of a node drop the commits that readers can fetch from the table. */
@@ -171,6 +172,14 @@ void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct 
                      standing->ballot);
     if (rc == BASE_OK)
         rc = put_pending_rows(k, &arena, &mutation);
+
+    /* The replica that has forwarded the commit has kept it. */
+    const struct base_uuid *sender =
+        commit.len && k->swapper->in ? &k->swapper->in->message.sender : NULL;
+    const bool has_crossed = sender && repli_standing_is_distant(k->repl, *sender);
+    repli_delta_set_base(k->repl, k->table_id, REPLI_BASE_COMMIT,
+                         has_crossed ? commit : (struct base_slice){0},
+                         has_crossed ? sender : NULL);
 
     /* After a failure, the request is tried again under the next ballot. */
     if (rc == BASE_OK) {

@@ -13,11 +13,12 @@
  * Invariant: every agreement has an RPC or its timer pending, and ends in the event that completes
  * the last of them. All RPCs have timeouts. */
 #include "base/consistency.h"
+#include "model/database/messages.h"
 #include "model/schema/schema.h"
 #include "replication/metadata/metadata_private.h"
 #include "ring/members.h"
 
-#define WAIT_NS UINT64_C(1000000000)
+#define WAIT_NS UINT64_C(800000000) /* beyond the longest lease of a database's leader */
 #define LEASE_POLL_NS UINT64_C(1000000)
 
 /* The ECHO to one member, and its result. */
@@ -217,7 +218,8 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
      * out. */
     uint64_t timeout_ns =
         change->timeout_ns ? change->timeout_ns : repl->config.metadata_timeout_ns;
-    agreement->deadline_ns = repli_now(repl) + (is_truncate(change) ? timeout_ns / 2 + 1 : WAIT_NS);
+    const uint64_t wait_ns = model_db_get_longest_lease_ns(repl->has_several_dcs) + WAIT_NS;
+    agreement->deadline_ns = repli_now(repl) + (is_truncate(change) ? timeout_ns / 2 + 1 : wait_ns);
 
     agreement->repl = repl;
     agreement->change = change;

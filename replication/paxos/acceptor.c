@@ -42,12 +42,14 @@
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/type/key.h"
+#include "replication/core/delta.h"
 #include "replication/core/reservations.h"
 #include "replication/core/space.h"
 #include "replication/core/sync.h"
 #include "replication/gossip/rollback.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
+#include "replication/paxos/standing.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
@@ -468,6 +470,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
 struct reserving {
     struct repl_store_op store_op;
     uint64_t upto;
+    bool is_marked;
     struct base_buf group;
 };
 
@@ -489,8 +492,10 @@ static void finish_reservation(struct repl_store_op *op)
     subsystem->reserving = false;
     subsystem->awaiting_reservation = NULL;
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
-    if (rc == BASE_OK && r->upto > subsystem->reserved)
+    if (rc == BASE_OK && r->upto > subsystem->reserved) {
         subsystem->reserved = r->upto;
+        subsystem->is_marked = r->is_marked;
+    }
 
     for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
         next = waiting_prepares->next;
@@ -517,8 +522,11 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
     r->upto = (uint64_t)repli_now_us(repl) + RESERVE_US;
     if (r->upto < ballot + RESERVE_STEP_US)
         r->upto = ballot + RESERVE_STEP_US;
+
+    r->is_marked = subsystem->long_leases_until_ns > repli_now(repl);
+    subsystem->is_marked &= r->is_marked;
     base_buf_init(&r->group, SIZE_MAX);
-    r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto);
+    r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto, r->is_marked);
     subsystem->reserving = true;
     repli_store_write(repl, &r->store_op, &r->group, 1, REPL_DURABLE_SYNCED, finish_reservation);
 }
@@ -739,6 +747,18 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* ACCEPT. */
 
+/* Returns whether this acceptor may grant a lease of more than the usual length. If it only lacks
+ * the mark on disk, it starts to write that. */
+static bool may_grant_long_lease(struct repl *repl, uint64_t length_ns)
+{
+    if (length_ns > model_db_get_longest_lease_ns(repl->has_several_dcs))
+        return false;
+
+    if (!repl->paxos->is_marked)
+        reserve_ballots(repl, repl->paxos->reserved);
+    return repl->paxos->is_marked;
+}
+
 /* Promises a standing ballot, which a majority has promised or is about to, and grants its
  * lease. */
 static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, uint64_t ballot)
@@ -750,11 +770,22 @@ static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, 
     if (request->in)
         repli_standing_interrupt(repl, i, REPLI_BY_LEADER);
 
-    request->promise.is_leased = !i->waiting_prepares && request->epoch == repl_epoch(repl);
+    const bool follows = request->in && repl->has_several_dcs;
+    i->followed_until_ns = follows ? repli_now(repl) + REPLI_STANDING_IDLE_NS : 0;
+
+    const uint64_t asked_ns = request->value.lease_ms * UINT64_C(1000000);
+    request->promise.is_leased = !i->waiting_prepares && request->epoch == repl_epoch(repl) &&
+                                 (!asked_ns || may_grant_long_lease(repl, asked_ns));
     if (request->promise.is_leased) {
+        /* A short lease must not cut off a long one that was granted before it. */
+        const uint64_t end_ns = repli_precise_now(repl) + (asked_ns ? asked_ns : MODEL_DB_LEASE_NS);
         i->kept_epoch = request->epoch;
-        i->kept_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
+        i->kept_until_ns = end_ns > i->kept_until_ns ? end_ns : i->kept_until_ns;
     }
+
+    /* A distant leader needs longer to write its value than the usual delay of a recovery. */
+    if (asked_ns && request->verb == REPL_VERB_PAXOS_CHAIN && i->recover_at_ns < i->kept_until_ns)
+        i->recover_at_ns += i->kept_until_ns - repli_now(repl);
     repli_instance_arm_timer(repl, i);
 }
 
@@ -1068,6 +1099,9 @@ static void start_request(struct repl *repl, struct repli_paxos_request *request
     request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
     if (rc == BASE_OK)
         rc = decode_request(repl, request, &err);
+
+    if (rc == BASE_OK && request->verb == REPL_VERB_PAXOS_CHAIN)
+        repli_delta_set_base(repl, request->value.table_id, REPLI_BASE_CHAIN, request->body, NULL);
 
     struct repli_instance *i = request->instance;
     if (rc != BASE_OK) {

@@ -87,7 +87,8 @@ void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
     if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering || i->catch_up ||
         i->is_done_unrecorded || i->lease_until_ns > repli_now(repl) ||
-        i->done_until_ns > repli_now(repl) || i->kept_until_ns > repli_now(repl))
+        i->done_until_ns > repli_now(repl) || i->kept_until_ns > repli_now(repl) ||
+        i->followed_until_ns > repli_now(repl))
         return;
     uint64_t *promise = &repli_instance_get_slot(repl, i)->promised;
     if (*promise < i->promised)
@@ -136,6 +137,8 @@ void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
     const uint64_t kept_until_ns = repli_instance_get_kept_until(repl, i);
     if (kept_until_ns > repli_now(repl) && kept_until_ns < due)
         due = kept_until_ns;
+    if (i->followed_until_ns > repli_now(repl) && i->followed_until_ns < due)
+        due = i->followed_until_ns;
 
     if (i->waiting_prepares && !i->recheck_ns && repli_rollback_is_checking(repl))
         i->recheck_ns = repli_now(repl) + REPLI_CATCH_UP_POLL_NS;

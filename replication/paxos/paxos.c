@@ -4,8 +4,10 @@
 
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/health/degraded.h"
 #include "model/database/messages.h"
+#include "model/database/rows.h"
 #include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
@@ -92,7 +94,7 @@ static bool drop_accepted(struct repl *repl)
 /* Returns the time at which the last lease of a standing ballot from an earlier epoch ends. */
 static uint64_t get_outdated_lease_end(const struct repl *repl)
 {
-    if (repli_now(repl) > repl->paxos->epoch_began_ns + MODEL_DB_LEASE_NS)
+    if (repli_now(repl) > repl->paxos->epoch_began_ns + MODEL_DB_LEASE_NS_MAX)
         return 0;
 
     uint64_t end_ns = repl->paxos->forgotten_leases_until_ns;
@@ -154,6 +156,75 @@ static int paxos_open(struct repl *repl, struct base_err *err)
     return BASE_OK;
 }
 
+/* Leases that this acceptor does not know. */
+
+/* Returns a hash of the replicas that decide on the heads of all databases. */
+static uint64_t hash_heads(struct repl *repl)
+{
+    uint64_t hash = 0;
+    for (size_t t = 0; t < repl->schema->table_count; t++) {
+        const struct model_table *table = repl->schema->tables_by_id[t];
+        if (!model_is_database_table(table->name) || !model_db_has_shape(table, MODEL_TYPE_INT))
+            continue;
+
+        struct model_db_key key;
+        const struct ring_placement *placement = repl_placement(repl, table->keyspace);
+        if (!placement)
+            return repl_epoch(repl); /* This differs from the previous hash and the next. */
+
+        const struct ring_range *range = ring_placement_find(
+            placement, model_token_get(model_db_encode_key(table, 0, 0, &key).data));
+        const struct ring_set *sets[] = {range->move ? &range->move->from : &range->write,
+                                         range->move ? &range->move->to : &range->write};
+        for (size_t s = 0; s < BASE_COUNT(sets); s++) {
+            for (uint16_t i = 0; i < sets[s]->count; i++) {
+                const struct base_uuid ids[] = {table->id,
+                                                repl->ring->members[sets[s]->members[i]].host_id};
+                hash += base_checksum(ids, sizeof ids) << s;
+            }
+        }
+    }
+    return hash;
+}
+
+static void extend(uint64_t *until_ns, uint64_t end_ns)
+{
+    *until_ns = end_ns > *until_ns ? end_ns : *until_ns;
+}
+
+void repli_paxos_await_forgotten_leases(struct repl *repl, bool is_long)
+{
+    struct repli_paxos *subsystem = repl->paxos;
+    const uint64_t end_ns = repli_precise_now(repl) + model_db_get_longest_lease_ns(is_long);
+
+    extend(&subsystem->long_leases_until_ns, is_long ? end_ns : 0);
+    extend(&subsystem->unknown_leases_until_ns, end_ns);
+    for (size_t i = 0; i < repl->schema->table_count; i++)
+        if (model_is_database_table(repl->schema->tables_by_id[i]->name))
+            subsystem->forgotten_leases_until_ns = end_ns;
+}
+
+/* Takes note of the present epoch. Returns true if a long lease may exist, and a head's replicas
+ * may have changed since the previous call. */
+static bool track_long_leases(struct repl *repl)
+{
+    struct repli_paxos *subsystem = repl->paxos;
+    const uint64_t now_ns = repli_precise_now(repl), previous_hash = subsystem->heads_hash;
+    const bool has_skipped = subsystem->epoch + 1 < repl_epoch(repl);
+
+    /* Long leases outlast the departure of the last other data centre. */
+    if (repl->has_several_dcs)
+        subsystem->long_leases_until_ns = UINT64_MAX;
+    else if (subsystem->long_leases_until_ns == UINT64_MAX ||
+             (has_skipped && repl->ring->former_member_count))
+        subsystem->long_leases_until_ns = now_ns + MODEL_DB_LEASE_NS_MAX;
+
+    const bool may_be_long = subsystem->long_leases_until_ns > now_ns;
+    subsystem->epoch = repl_epoch(repl);
+    subsystem->heads_hash = may_be_long ? hash_heads(repl) : 0;
+    return may_be_long && (has_skipped || subsystem->heads_hash != previous_hash);
+}
+
 static void paxos_start(struct repl *repl)
 {
     if (repli_is_coordinator_only(repl))
@@ -162,10 +233,9 @@ static void paxos_start(struct repl *repl)
      * count makes them wait until those values are loaded from disk. */
     repl->undecided++;
 
-    repl->paxos->unknown_leases_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
-    for (size_t i = 0; i < repl->schema->table_count; i++)
-        if (model_is_database_table(repl->schema->tables_by_id[i]->name))
-            repl->paxos->forgotten_leases_until_ns = repl->paxos->unknown_leases_until_ns;
+    repl->paxos->epoch = repl_epoch(repl);
+    (void)track_long_leases(repl);
+    repli_paxos_await_forgotten_leases(repl, repl->has_several_dcs);
     repli_paxos_load(repl);
 }
 
@@ -174,15 +244,21 @@ static void paxos_start(struct repl *repl)
 static void paxos_on_epoch(struct repl *repl)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    bool is_unknown = subsystem->placement_epoch != repl->ring->placement_epoch;
-    subsystem->placement_epoch = repl->ring->placement_epoch;
-    subsystem->epoch_began_ns = repli_precise_now(repl);
+    const uint64_t now_ns = subsystem->epoch_began_ns = repli_precise_now(repl);
+    const bool is_long = track_long_leases(repl);
 
-    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
-        is_unknown |= i->kept_until_ns > repli_now(repl) &&
-                      !model_schema_table_by_id(repl->schema, i->table_id);
-    if (is_unknown)
-        subsystem->unknown_leases_until_ns = repli_precise_now(repl) + MODEL_DB_LEASE_NS;
+    if (subsystem->placement_epoch != repl->ring->placement_epoch)
+        extend(&subsystem->unknown_leases_until_ns,
+               now_ns + model_db_get_longest_lease_ns(is_long));
+    subsystem->placement_epoch = repl->ring->placement_epoch;
+
+    BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key) {
+        if (i->kept_until_ns > repli_now(repl) &&
+            !model_schema_table_by_id(repl->schema, i->table_id)) {
+            extend(&subsystem->unknown_leases_until_ns, now_ns + MODEL_DB_LEASE_NS);
+            extend(&subsystem->unknown_leases_until_ns, i->kept_until_ns);
+        }
+    }
 }
 
 /* Ends the backoff of the recovery rounds that reads depend on, because the peer may complete a

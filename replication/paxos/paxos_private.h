@@ -91,6 +91,7 @@ struct repli_value {
     uint64_t epoch;                /* in which it was proposed, or 0 */
     bool has_changes;              /* the mutation is not empty */
     bool is_local;                 /* it was proposed at LOCAL_SERIAL */
+    uint32_t lease_ms;             /* that a standing ballot asks for, or 0 for the usual one */
     struct base_slice transaction; /* empty if not a part; the fields below are then zero */
     struct base_uuid id;           /* of the transaction */
     bool aborted;                  /* the transaction is aborted and writes nothing */
@@ -106,6 +107,8 @@ enum { REPLI_PART_ABORTED = 0x01, REPLI_PART_LOCAL = 0x02, REPLI_PART_LINKED = 0
  * is set if the value was proposed at LOCAL_SERIAL. Only acceptors in the proposer's data centre
  * hold such a value, and a majority of that data centre completes it. */
 #define REPLI_PROPOSAL_ID_LEN 8u
+/* A leader may append repli_value.lease_ms to the id. */
+#define REPLI_LEASED_ID_LEN (REPLI_PROPOSAL_ID_LEN + 4u)
 #define REPLI_PROPOSAL_ID_LOCAL (UINT64_C(1) << 63)
 /* Validates and decodes a value. *out borrows from `bytes`. Returns false if it is malformed. */
 bool repli_value_get(struct base_slice bytes, struct repli_value *out);
@@ -170,6 +173,7 @@ struct repli_instance {
     bool is_head;
     struct base_uuid leader;
     uint64_t kept_ballot, kept_epoch, kept_until_ns;
+    uint64_t followed_until_ns;      /* with several data centres, `leader` is remembered */
     uint64_t chained;                /* the ballot of the latest CHAIN that has been synced */
     struct repli_standing *standing; /* this node's own, or NULL */
     struct repli_timer timer;
@@ -229,8 +233,15 @@ struct repli_paxos {
      * replaced. */
     uint64_t unknown_leases_until_ns;
     uint64_t forgotten_leases_until_ns; /* the same after a restart alone, or 0 without any head */
-    void (*on_chained)(struct repl *repl);    /* see repli_standing_observe() */
-    uint64_t placement_epoch, epoch_began_ns; /* of the present snapshots */
+    /* Until this monotonic time, leases from an epoch with several data centres may exist. It is
+     * UINT64_MAX during such an epoch. */
+    uint64_t long_leases_until_ns;
+    /* The reservation on disk has a mark, which makes a restart wait for a long lease. Without the
+     * mark, this acceptor grants none. */
+    bool is_marked;
+    uint64_t heads_hash; /* of the replicas of all heads, or 0 while no lease can be long */
+    void (*on_chained)(struct repl *repl);           /* see repli_standing_observe() */
+    uint64_t epoch, placement_epoch, epoch_began_ns; /* of the present snapshots */
 };
 
 /* The acceptor. */
@@ -348,7 +359,7 @@ BASE_MUST bool repli_instance_accept(struct repl *repl, struct repli_instance *i
 /* Returns whether the accepted value is a part of a multi-partition transaction. */
 static inline bool repli_instance_is_part(const struct repli_instance *instance)
 {
-    return instance->mutation_len + REPLI_PROPOSAL_ID_LEN < instance->value_bytes.len;
+    return instance->mutation_len + REPLI_LEASED_ID_LEN < instance->value_bytes.len;
 }
 /* Returns whether the accepted value belongs to the transaction `id`. */
 static inline bool repli_instance_is_part_of(const struct repli_instance *i, struct base_uuid id)
@@ -415,7 +426,7 @@ BASE_MUST int repli_paxos_put_done_record(struct base_buf *out, const struct bas
 BASE_MUST int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
                                       struct base_slice pkey, uint64_t ballot, int64_t now_s);
 /* Appends one mutation that stores the limit up to which ballots may be promised. */
-BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved);
+BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved, bool is_marked);
 /* The first function builds the read of a partition's last done ballot. The second extracts the
  * ballot from the result, or sets it to 0 if none is recorded. */
 BASE_MUST int repli_paxos_build_done_read(struct base_arena *arena,
@@ -435,6 +446,9 @@ struct repli_paxos_row {
 };
 /* Decodes the next row. Returns false if it is malformed. */
 BASE_MUST bool repli_paxos_row_get(struct base_reader *in, struct repli_paxos_row *out);
+/* Makes a starting acceptor wait out the leases that it may have granted before. If `is_long` is
+ * set, they may last for MODEL_DB_LEASE_NS_MAX. */
+void repli_paxos_await_forgotten_leases(struct repl *repl, bool is_long);
 /* Starts loading the accepted values and the ballot reservation. Retries until it succeeds. */
 void repli_paxos_load(struct repl *repl);
 

@@ -210,9 +210,9 @@ static void rewrite_reservation(struct repl *repl, struct repli_paxos_recovery *
 {
     const struct repli_paxos *subsystem = repl->paxos;
     base_buf_reset(&r->group);
-    if (repli_paxos_put_reserved(&r->group, subsystem->reserved > subsystem->floor
-                                                ? subsystem->reserved
-                                                : subsystem->floor) != BASE_OK)
+    const uint64_t upto =
+        subsystem->reserved > subsystem->floor ? subsystem->reserved : subsystem->floor;
+    if (repli_paxos_put_reserved(&r->group, upto, subsystem->is_marked) != BASE_OK)
         return;
     r->is_writing = true;
     r->written_quiet_ns = r->quiet_ns;

@@ -30,6 +30,7 @@ struct standing {
     struct repli_round round;
     struct repli_timer deadline;
     uint64_t started_ns;
+    uint64_t asked_ns;        /* the length of the lease for which the latest round has asked */
     struct base_uuid assumed; /* the argument of repli_standing_lacks_only() */
     unsigned interruptions;   /* of other proposers, since one has last had a value accepted */
 };
@@ -59,8 +60,10 @@ static void end_phase(struct standing *s, const struct base_err *result, struct 
 
     s->shared.phase = has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE;
     s->shared.is_broken |= base_err_code(result) != BASE_OK;
-    if (base_err_code(result) == BASE_OK)
+    if (base_err_code(result) == BASE_OK) {
         s->shared.confirmed = s->shared.round_count;
+        s->shared.round_ns = repli_now(s->repl) - s->started_ns;
+    }
     if (phase == REPLI_STANDING_WRITING)
         repli_count_write_result(s->repl, base_err_code(result),
                                  &s->repl->stats.conditional_latency, s->started_ns);
@@ -199,8 +202,9 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     }
 
     if (repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)) {
-        if (repli_round_is_met(repl, r, &r->serial, has_leased))
-            shared->lease_until_ns = shared->began_ns + model_db_shorten_lease(MODEL_DB_LEASE_NS);
+        const uint64_t end_ns = shared->began_ns + model_db_shorten_lease(s->asked_ns);
+        if (end_ns > shared->lease_until_ns && repli_round_is_met(repl, r, &r->serial, has_leased))
+            shared->lease_until_ns = end_ns;
         if (shared->phase == REPLI_STANDING_WRITING) {
             find_messenger(s);
             repli_paxos_commit(repl, r);
@@ -240,6 +244,9 @@ static int send_value(struct standing *s, enum repl_verb verb, struct base_slice
                                 ? model_mutations_put_with_epoch(&value, mutation, s->round.epoch)
                                 : put_mutation(s, MODEL_DELETION_NONE, &value));
     base_buf_add_le64(&value, s->shared.ballot);
+    s->asked_ns = s->shared.lease_ns;
+    if (s->asked_ns > MODEL_DB_LEASE_NS)
+        base_buf_add_le32(&value, (uint32_t)(s->asked_ns / 1000000));
 
     int rc = base_buf_end(&value);
     s->round.ballot = s->shared.ballot;
@@ -277,7 +284,7 @@ void repli_standing_release(struct repl *repl, struct repli_standing *shared)
     repli_timer_disarm(repl, &s->deadline);
 
     /* If this fails, the lease expires. */
-    s->round.deadline_ns = repli_now(repl) + MODEL_DB_LEASE_NS;
+    s->round.deadline_ns = repli_now(repl) + model_db_get_longest_lease_ns(repl->has_several_dcs);
     (void)send_value(s, REPL_VERB_PAXOS_RELEASE, (struct base_slice){0});
 }
 
@@ -317,6 +324,12 @@ void repli_standing_note_write(struct repl *repl, struct repli_instance *i,
         repli_standing_interrupt(repl, i, REPLI_BY_WRITE);
 }
 
+bool repli_standing_is_distant(const struct repl *repl, struct base_uuid host_id)
+{
+    const int member = ring_member_find(repl->ring, host_id);
+    return member >= 0 && repli_is_remote(repl, &repl->ring->members[member]);
+}
+
 bool repli_standing_has_accepted(const struct repl *repl, struct base_uuid table_id,
                                  struct base_slice pkey, uint64_t ballot)
 {
@@ -354,6 +367,12 @@ struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid ta
     i->standing = &s->shared;
     i->busy++;
     repl->standing_count++;
+
+    if (i->followed_until_ns > repli_now(repl)) {
+        s->shared.successor = i->leader;
+        s->shared.successor_seen_ns =
+            repli_uptime(repl) + (i->followed_until_ns - repli_now(repl)) - REPLI_STANDING_IDLE_NS;
+    }
 
     s->repl = repl;
     s->instance = i;

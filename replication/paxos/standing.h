@@ -9,6 +9,9 @@
 
 #include "replication/core/core.h"
 
+/* A leader gives up its ballot when it has had no request for this long. */
+#define REPLI_STANDING_IDLE_NS UINT64_C(30000000000)
+
 enum repli_standing_phase {
     REPLI_STANDING_NONE,
     REPLI_STANDING_ACQUIRING,
@@ -17,7 +20,7 @@ enum repli_standing_phase {
     REPLI_STANDING_WRITING,
 };
 
-/* The owner sets the first three members and reads the others. Times are from repli_uptime(). */
+/* The owner sets the first four members and reads the others. Times are from repli_uptime(). */
 struct repli_standing {
     /* Reports the end of a phase, possibly before the function that began it has returned. After
      * an acquisition, `rows` has the rows that its conditions name (model/row/condition.h). A write
@@ -26,6 +29,10 @@ struct repli_standing {
                  const struct base_err *result, struct base_slice rows);
     void *ctx;
     struct repli_timer *wake; /* is armed by each vote, and when someone else appears */
+    /* The length of the lease for which the next round asks, in whole milliseconds from
+     * MODEL_DB_LEASE_NS to model_db_get_longest_lease_ns(). More than the former needs
+     * REPL_FEATURE_FORWARDING. */
+    uint64_t lease_ns;
 
     enum repli_standing_phase phase;
     /* The ballot or the rows are outdated, or another proposer waits. The owner must release the
@@ -35,6 +42,7 @@ struct repli_standing {
      * that the owner's rows were current at some instant after it began. */
     uint64_t round_count, confirmed;
     uint64_t began_ns, lease_until_ns; /* the start of the latest round, and the end of the lease */
+    uint64_t round_ns;                 /* the duration of the latest round that has succeeded */
     uint64_t ballot;                   /* of the next write */
     struct base_uuid messenger;        /* the one peer that completed the latest write, or zeros */
     int64_t newest_us;                 /* no timestamp in the partition exceeds this */
@@ -70,6 +78,9 @@ bool repli_standing_lacks_only(const struct repli_standing *s, struct base_uuid 
 void repli_standing_release(struct repl *repl, struct repli_standing *s);
 
 /* The acceptor's side. */
+
+/* Returns true if the host is a member in another data centre than this node. */
+bool repli_standing_is_distant(const struct repl *repl, struct base_uuid host_id);
 
 /* Returns true if this acceptor has durably accepted the standing ballot, and none since. */
 bool repli_standing_has_accepted(const struct repl *repl, struct base_uuid table_id,

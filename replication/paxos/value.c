@@ -33,6 +33,10 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 
     if (base_reader_left(&in) == 0 || base_reader_left(&in) == REPLI_PROPOSAL_ID_LEN)
         return true;
+    if (base_reader_left(&in) == REPLI_LEASED_ID_LEN) {
+        out->lease_ms = base_get_le32(in.next + REPLI_PROPOSAL_ID_LEN);
+        return true;
+    }
 
     /* Any other suffix makes the value a part of a multi-partition transaction. */
     out->transaction = base_slice(in.next, base_reader_left(&in));

@@ -43,6 +43,7 @@ caught unsynced_pages 1 100 database
 for canary in unrecalled unkept lease_forgotten slow_clock client_sleep slow_leader trusted_clock outbid; do
     caught $canary 1 40 database
 done
+caught shortened 1 200 database 28
 caught unrepeated 1 200 database
 caught no_locate 1 20
 caught old_epoch 1 200

@@ -404,6 +404,8 @@ static void draw_short_faults(struct run *r, struct rng *rng, enum cluster_canar
                                         .lasts_max_ns = 8 * CLUSTER_S};
         o->config.gossip_interval_ns = CLUSTER_S;
         o->has_slow_uptime = true;
+    } else if (canary == CLUSTER_CANARY_SHORTENED) {
+        r->faults.allowed[CF_isolate] = true;
     } else if (canary == CLUSTER_CANARY_LEASE_FORGOTTEN) {
         r->faults = (struct cf_options){.allowed[CF_kill] = true,
                                         .every_max_ns = 3 * CLUSTER_S,
@@ -414,6 +416,29 @@ static void draw_short_faults(struct run *r, struct rng *rng, enum cluster_canar
         o->write_loss_permille = 500;
         o->config.hinted_handoff_enabled = false;
     }
+}
+
+/* Spreads a run with short faults over two data centres, whose leases are long. */
+static void draw_distance(struct run *r, struct rng *rng)
+{
+    struct cluster_options *o = &r->world;
+    o->nodes = rng_one_in(rng, 2) ? 4 : 6;
+    o->dcs = 2;
+    o->dc_delay_ns = (20 + rng_below(rng, 130)) * CLUSTER_MS;
+    o->config.versions.greatest = BASE_VERSION_GREATEST;
+    o->upgrades = false;
+
+    /* Every step takes longer, so the faults must leave time for it. */
+    o->config.read_timeout_ns += 2 * CLUSTER_S;
+    o->config.write_timeout_ns += 2 * CLUSTER_S;
+    o->config.conditional_timeout_ns = 1800 * CLUSTER_MS;
+    o->config.gossip_interval_ns = CLUSTER_S;
+    o->config.repair_interval_ns = 0;
+    o->config.message_size_max = 1 << 20;
+    o->loss_permille /= 8;
+    o->write_loss_permille /= 8;
+    r->faults.every_max_ns *= 8;
+    r->safety_ns += 20 * CLUSTER_S;
 }
 
 /* Configures a run in which no client of the database may fail, or wait long for its turn. */
@@ -451,6 +476,11 @@ static void draw_database_scene(struct run *r, struct rng *rng, const struct set
     else if (r->world.seed % 3 == 0)
         plan = SICK;
 
+    const bool is_distant =
+        s->canary ? s->canary == CLUSTER_CANARY_SHORTENED : r->world.seed % 6 == 1;
+    if (is_distant)
+        plan = SHORT;
+
     /* The clocks of clients have the same error, so two rates differ by up to 2.5 %. */
     r->world.rate_ppm = rng_one_in(rng, 3) ? 0 : 12000;
     r->world.suspends = rng_one_in(rng, 2);
@@ -469,6 +499,8 @@ static void draw_database_scene(struct run *r, struct rng *rng, const struct set
             draw_sick_node(r, rng);
         else
             draw_calm_database(r, rng);
+        if (is_distant)
+            draw_distance(r, rng);
         r->world.seeds = 1;
         r->world.coordinator_only_count = rng_one_in(rng, 3);
         r->safety_ns += 10 * CLUSTER_S;

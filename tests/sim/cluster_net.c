@@ -288,12 +288,19 @@ static struct cluster_message *copy(const struct base_message *message, struct b
     return m;
 }
 
+static bool crosses_dcs(const struct cluster_world *w, size_t from, size_t to)
+{
+    return strcmp(w->nodes[from].dc, w->nodes[to].dc) != 0;
+}
+
 static uint64_t draw_delay(struct cluster_world *w, size_t from, size_t to)
 {
     const struct cluster_options *o = &w->options;
     uint64_t delay = o->delay_min_ns + cluster_draw_ns(w, o->delay_max_ns);
     if (w->links && cluster_link(w, from, to)->slow)
         delay *= cluster_link(w, from, to)->slow;
+    if (crosses_dcs(w, from, to))
+        delay += o->dc_delay_ns;
     if (!w->quiet_net && rng_below(&w->rng, 1000) < o->late_permille) {
         w->net.late++;
         delay += rng_below(&w->rng, o->late_max_ns + 1);
@@ -310,8 +317,9 @@ static void in_transit(struct cluster_world *w, struct cluster_message *m, uint6
 /* Returns the verb of a request, also if it is being forwarded. */
 static unsigned get_own_verb(const struct base_message *request)
 {
-    const bool is_wrapped =
-        request->verb == REPL_VERB_FORWARD || request->verb == REPL_VERB_FORWARD_AWAIT;
+    const bool is_wrapped = request->verb == REPL_VERB_FORWARD ||
+                            request->verb == REPL_VERB_FORWARD_DELTA ||
+                            request->verb == REPL_VERB_FORWARD_AWAIT;
     return is_wrapped && request->body.len ? request->body.data[0] : request->verb;
 }
 
@@ -371,6 +379,7 @@ static void carry(struct cluster_world *w, struct cluster_message *m)
         free(m);
         return;
     }
+    w->net.bytes_between_dcs += crosses_dcs(w, m->from, m->to) ? message->body.len : 0;
     uint64_t delay = held_ns + draw_delay(w, m->from, m->to);
     if (w->links)
         delay += message->body.len * cluster_link(w, m->from, m->to)->ns_per_byte;

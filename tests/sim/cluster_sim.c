@@ -392,6 +392,8 @@ static int run_default(struct settings *s)
     s->scene = asked_scene = SCENE_DATABASE;
     if (run_seeds(s, test_seed(1), test_rounds(16)) != 0)
         return 1;
+    if (run_seeds(s, 307, 1) != 0) /* Distant recovery rounds outbid each other. */
+        return 1;
     s->scene = asked_scene = SCENE_REGIONS;
     if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;

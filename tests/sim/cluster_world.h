@@ -104,6 +104,7 @@ enum cluster_canary {
     CLUSTER_CANARY_UNRECALLED,      /* a commit does not wait for the leases of readers */
     CLUSTER_CANARY_UNKEPT,          /* acceptors make promises during the lease of a leader */
     CLUSTER_CANARY_LEASE_FORGOTTEN, /* a restarted acceptor does not wait for unknown leases */
+    CLUSTER_CANARY_SHORTENED,       /* acceptors keep a long lease only for the usual time */
     CLUSTER_CANARY_SLOW_CLOCK,      /* the lease clocks of clients run at half speed */
     CLUSTER_CANARY_CLIENT_SLEEP,    /* the lease clock of a client stops during a suspension */
     CLUSTER_CANARY_SLOW_LEADER,     /* the uptime of nodes runs at an eighth of the speed */
@@ -135,6 +136,7 @@ struct cluster_options {
     unsigned done_percent; /* percentage of port calls that complete synchronously */
     /* messages */
     uint64_t delay_min_ns, delay_max_ns;
+    uint64_t dc_delay_ns; /* additional delay between two data centres */
     unsigned loss_permille, repeat_permille, late_permille;
     unsigned write_loss_permille; /* additional loss of the writes that are sent to replicas */
     uint8_t lost_verb;            /* all messages with this verb are lost; 0: none */
@@ -239,8 +241,9 @@ struct cluster_link {
 struct cluster_net_stats {
     uint64_t messages, bytes, lost, late, repeated, refused, unanswered;
     uint64_t by_verb[256], bytes_by_verb[256];
-    size_t data_len_max; /* the longest body, excluding gossip and the metadata log */
-    uint64_t in_transit; /* requests in transit, excluding gossip */
+    uint64_t bytes_between_dcs; /* of the bodies that have set out */
+    size_t data_len_max;        /* the longest body, excluding gossip and the metadata log */
+    uint64_t in_transit;        /* requests in transit, excluding gossip */
 };
 
 struct cluster_world {

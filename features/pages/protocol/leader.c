@@ -23,6 +23,8 @@ static bool replace_lease(struct pagesi_head *head, uint64_t id, bool asks,
     if (is_current) {
         request->ended_lease = lease->id++;
         request->lease = asks && head->config->lease_clock ? lease->id : 0;
+        if (request->kind == MODEL_DB_READ)
+            request->waited_ns = lease->trip_ns;
         lease->until_ns = 0;
         lease->is_watched = false;
     }
@@ -31,10 +33,13 @@ static bool replace_lease(struct pagesi_head *head, uint64_t id, bool asks,
 }
 
 static void accept_lease(struct pagesi_head *head, const struct model_db_request *request,
-                         uint64_t sent_ns, uint64_t lease_ns)
+                         uint64_t sent_ns, uint64_t elapsed_ns)
 {
     struct pagesi_lease *lease = head->lease;
+    const uint64_t lease_ns = pagesi_min(head->reply.lease_ns, elapsed_ns + MODEL_DB_LEASE_NS_MAX);
+
     pthread_mutex_lock(&lease->mutex);
+    lease->trip_ns = elapsed_ns - pagesi_min(head->reply.held_ns, elapsed_ns);
     if (lease_ns && request->lease == lease->id) {
         lease->until_ns = sent_ns + model_db_shorten_lease(lease_ns);
         if (request->kind != MODEL_DB_WATCH)
@@ -79,13 +84,14 @@ uint64_t pagesi_keep_lease(struct pagesi_head *head)
     pthread_mutex_lock(&lease->mutex);
     const uint64_t id = lease->id, commit_id = lease->commit_id;
     const bool is_watched = lease->is_watched;
-    const bool is_used = now_ns < lease->used_ns + MODEL_DB_LEASE_NS;
+    const uint64_t trip_ns = lease->trip_ns;
+    const bool is_used = now_ns < lease->used_ns + pagesi_max(MODEL_DB_LEASE_NS, 4 * trip_ns);
     pthread_mutex_unlock(&lease->mutex);
     if (!is_watched)
         return PAGES_NEVER;
 
     struct model_db_request request = {MODEL_DB_WATCH, id, .after = commit_id,
-                                       .wait_ns = MODEL_DB_LEASE_NS};
+                                       .wait_ns = MODEL_DB_LEASE_NS, .waited_ns = trip_ns};
     if (!is_used || pagesi_call_leader(head, &request, NULL, NULL) != BASE_OK ||
         !head->reply.lease_ns)
         pagesi_release_lease(head, id);
@@ -148,8 +154,7 @@ int pagesi_call_leader(struct pagesi_head *head, struct model_db_request *reques
     if (request->kind >= MODEL_DB_AWAIT)
         head->is_unclaimed = head->keeps_ticket;
     head->is_kept = true;
-    accept_lease(head, request, lease_start_ns,
-                 pagesi_min(head->reply.lease_ns, elapsed_ns + MODEL_DB_LEASE_NS));
+    accept_lease(head, request, lease_start_ns, elapsed_ns);
     return BASE_OK;
 }
 

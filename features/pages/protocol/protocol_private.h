@@ -29,7 +29,8 @@ struct pagesi_lease {
     pthread_mutex_t mutex;
     uint64_t id; /* of the current or next lease */
     uint64_t commit_id, until_ns, used_ns;
-    bool is_watched; /* PAGES_TASK_KEEP_LEASE renews it and answers a recall */
+    uint64_t trip_ns; /* of the latest request to the leader, without the time that it was held */
+    bool is_watched;  /* PAGES_TASK_KEEP_LEASE renews it and answers a recall */
 };
 
 /* One thread's access to the cluster, and the registers as it has last read or written them. */

@@ -11,6 +11,7 @@
 #include "model/page/page.h"
 #include "model/row/mutation.h"
 #include "model/schema/database.h"
+#include "replication/core/verbs.h"
 #include "tests/sim/cluster_batch.h"
 #include "tests/sim/database/clients.h"
 #include "tests/sim/workload/sick_node.h"
@@ -104,6 +105,13 @@ static bool pick_node(struct cl_client *client, bool concerns_lease)
 
     for (int attempts = route ? 64 : 0; attempts > 0; attempts--)
         if (cl_pick_node(client) && client->node != route->avoided)
+            return true;
+
+    /* The writers change sides every 20 seconds, so that the leader moves. */
+    const struct cluster_world *w = client->load->w;
+    for (int attempts = w->options.dc_delay_ns && !concerns_lease ? 16 : 0; attempts > 0;
+         attempts--)
+        if (cl_pick_node(client) && cl_node_dc(client->node) == w->now_ns / (20 * CLUSTER_S) % 2)
             return true;
 
     for (int attempts = client->load->w->options.has_slow_uptime ? 8 : 0; attempts > 0; attempts--)
@@ -456,6 +464,7 @@ static int call_leader(struct pages_store *store, const struct model_db_request 
                                     .client = rng_below(&w->rng, 64),
                                     .replica = *leader,
                                     .timeout_ns = (state->sick.load ? TIMEOUT_NS : CLUSTER_S) +
+                                                  (w->options.dc_delay_ns ? CLUSTER_S : 0) +
                                                   request->wait_ns,
                                     .request = base_buf_view(&bytes),
                                     .reply = reply,
@@ -517,6 +526,22 @@ static void draw_lease_options(struct state *state, struct dbs_options *o)
     o->fault_max_ns = 3 * CLUSTER_S;
 }
 
+/* Configures enough commits across a long distance to move the leader. They are large enough for
+ * deltas. */
+static void draw_distant_options(struct state *state, struct dbs_options *o)
+{
+    state->cluster.plain_percent = 0;
+    state->late_percent /= 4;
+
+    o->is_steady = true;
+    o->purges = false;
+    o->size_max = 20000;
+    o->write_max = 3000;
+    o->think_max_ns = 300 * CLUSTER_MS;
+    o->long_percent = 0;
+    o->fault_interval_ns *= 30;
+}
+
 /* Configures a steady series of small commits, which connections without a leader read. */
 static void draw_held_options(struct state *state, struct dbs_options *o)
 {
@@ -566,6 +591,8 @@ static void set_up(struct wl_run *run)
         options.ends_turns = false;
         options.allowed_errors = state->late_percent = 0;
     }
+    if (run->w->options.dc_delay_ns && rng_chance(&run->w->rng, 70))
+        draw_distant_options(state, &options);
     if (run->mix->options.is_held)
         draw_held_options(state, &options);
     if (run->mix->options.has_sick_node) {
@@ -611,6 +638,9 @@ void wl_print_database(const struct wl_mix *mix, FILE *out)
                 " logged commits through a leader, %" PRIu64 " without\n",
                 state->clients->transactions, state->cluster.leased_reads,
                 state->cluster.leader_commits, state->cluster.plain_commits);
+    if (state && state->run->w->options.dc_delay_ns)
+        fprintf(out, "  %" PRIu64 " deltas between the data centres\n",
+                state->run->w->net.by_verb[REPL_VERB_FORWARD_DELTA]);
     if (state && state->sick.load)
         fprintf(out, "  the longest pause of commits: %" PRIu64 " ms%s\n",
                 state->sick.pause_max_ns / CLUSTER_MS,

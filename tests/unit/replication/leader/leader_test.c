@@ -6,8 +6,10 @@
 #include "model/row/mutation.h"
 #include "model/schema/change.h"
 #include "model/schema/database.h"
+#include "replication/core/delta.h"
 #include "replication/leader/leader_private.h"
 #include "replication/paxos/paxos_private.h"
+#include "ring/members.h"
 #include "tests/lib/alloc_fault.h"
 #include "tests/lib/make_table.h"
 #include "tests/unit/replication/write/write_lib.h"
@@ -259,10 +261,10 @@ static void restart(size_t node)
     wt_start(node);
 }
 
-/* Starts a cluster of replicas, whose database has one commit and a leader. */
-static void set_up_with(unsigned nodes, void (*tuner)(struct cluster_options *o))
+/* Starts a cluster whose database has one commit and a leader. */
+static void set_up_cluster(const struct wt_options *options)
 {
-    wt_init(&(struct wt_options){.nodes = nodes, .rf = nodes, .tune = tuner});
+    wt_init(options);
     base_arena_init(&arena);
     head = make_table(&arena, "wt", MODEL_DATABASE_HEAD, "p id int; c slot int; r data blob");
     cluster_world_change(&w, &(struct model_change){.kind = MODEL_CHANGE_TABLE_CREATE,
@@ -275,6 +277,11 @@ static void set_up_with(unsigned nodes, void (*tuner)(struct cluster_options *o)
 
     state = (struct model_db_state){0};
     insist(LEADER, make_commit());
+}
+
+static void set_up_with(unsigned nodes, void (*tuner)(struct cluster_options *o))
+{
+    set_up_cluster(&(struct wt_options){.nodes = nodes, .rf = nodes, .tune = tuner});
 }
 
 static void set_up(unsigned nodes)
@@ -764,6 +771,270 @@ TEST_LOOP(a_removal_of_the_head_is_confirmed_after_the_leases, 0, 6)
     struct call *commit = prepare(LEADER, make_commit());
     commit->call.epoch = read->call.epoch;
     ck_assert_int_eq(finish(start(LEADER, commit)), BASE_E_STALE);
+    tear_down();
+}
+
+/* Several data centres. The even nodes are in dc1, as is the client, and the odd ones in dc2. */
+
+TEST_GROUP(.name = "regions", .timeout_s = 120);
+
+enum { FAR = 1, MEMBERS = 6, CLIENT = MEMBERS, COMMIT_LEN = 12000 };
+#define OCEAN_NS (300 * CLUSTER_MS) /* the round trip */
+
+static void tune_regions(struct cluster_options *o)
+{
+    tune(o);
+    o->dc_delay_ns = OCEAN_NS / 2 - DELAY_NS;
+}
+
+static void set_up_regions(unsigned nodes)
+{
+    set_up_cluster(&(struct wt_options){.nodes = nodes,
+                                        .coordinator_only_count = 1,
+                                        .dcs = 2,
+                                        .rf = nodes / 2,
+                                        .tune = tune_regions});
+}
+
+/* Gives the keyspace this many replicas in each data centre, without waiting for the move. */
+static void replicate(struct base_slice keyspace, enum model_change_kind kind, const char *dc1,
+                      const char *dc2)
+{
+    const struct model_option options[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
+        {BASE_SLICE_LIT("dc1"), base_slice_str(dc1)},
+        {BASE_SLICE_LIT("dc2"), base_slice_str(dc2)}};
+    const struct model_keyspace changed = {
+        .name = keyspace, .replication = {options, dc2[0] ? 3 : 2}, .durable_writes = true};
+    wt_change(LEADER,
+              &(struct model_change){.kind = kind, .keyspace = keyspace, .keyspace_new = &changed});
+}
+
+/* Obtains a lease of at least three round trips, for a reader that is across the ocean. */
+static struct call *take_long_lease(size_t node)
+{
+    struct call *c = NULL;
+    for (uint64_t id = 1; !c || c->reply.lease_ns < 3 * OCEAN_NS; id++) {
+        struct model_db_request request = make_read(id);
+        request.ended_lease = id - 1;
+        request.waited_ns = OCEAN_NS;
+        ck_assert_uint_le(id, 10);
+        cluster_run(&w, LEASE_NS);
+        c = insist(node, request);
+    }
+    return c;
+}
+
+static bool is_leading(size_t node)
+{
+    return get_leader(node) && get_leader(node)->standing->phase > REPLI_STANDING_ACQUIRING;
+}
+
+/* The reader is on either side. The leader's majority is across the ocean, or beside it. */
+TEST_LOOP(a_lease_has_no_gaps_across_an_ocean, 0, 4)
+{
+    const size_t node = (size_t)_i % 2;
+    set_up_regions(MEMBERS);
+    if (_i >= 2)
+        replicate(head->keyspace, MODEL_CHANGE_KEYSPACE_ALTER, "3", "2");
+    cluster_run(&w, 10 * CLUSTER_S);
+    insist(LEADER, make_commit());
+
+    const struct call *held = take_long_lease(node);
+    struct model_db_request watch;
+    ck_assert(model_db_request_decode(held->call.request, &watch));
+    watch = make_watch(watch.lease, state.tip.commit_id);
+    watch.waited_ns = node == FAR ? OCEAN_NS : 0;
+
+    for (const uint64_t end_ns = w.now_ns + 10 * CLUSTER_S; w.now_ns < end_ns;) {
+        const struct call *next = succeed(begin(node, watch));
+        ck_assert_uint_lt(w.now_ns, get_lease_end(held));
+        held = next;
+    }
+
+    /* The reader dies. */
+    const struct call *commit = succeed(begin(LEADER, make_commit()));
+    ck_assert_uint_gt(w.now_ns, get_lease_end(held));
+    ck_assert_uint_lt(get_duration(commit), 7 * OCEAN_NS);
+    tear_down();
+}
+
+/* The only replica restarts, and the other data centre may have left just before. */
+TEST_LOOP(a_restarted_acceptor_waits_for_a_long_lease, 0, 2)
+{
+    set_up_regions(2);
+    replicate(head->keyspace, MODEL_CHANGE_KEYSPACE_ALTER, "1", "");
+    cluster_run(&w, 10 * CLUSTER_S);
+    w.options.dc_delay_ns = 0;
+
+    const struct call *read = take_long_lease(LEADER);
+    if (_i)
+        wt_begin_leave(FAR);
+    while (_i && w.nodes[LEADER].repl->has_several_dcs)
+        cluster_step(&w);
+    restart(LEADER);
+    ck_assert(w.nodes[LEADER].repl->has_several_dcs == !_i);
+    ck_assert_uint_lt(w.now_ns + 2 * LEASE_NS, get_lease_end(read));
+
+    insist(LEADER, make_commit());
+    ck_assert_uint_gt(w.now_ns, get_lease_end(read));
+    tear_down();
+}
+
+TEST(only_a_move_of_a_head_makes_its_acceptors_wait_for_a_long_lease)
+{
+    const struct base_slice other = BASE_SLICE_LIT("other");
+    set_up_regions(MEMBERS);
+    replicate(other, MODEL_CHANGE_KEYSPACE_CREATE, "1", "1");
+
+    for (int moves_head = 0; moves_head < 2; moves_head++) {
+        const struct repl *repl = w.nodes[LEADER].repl;
+        const uint64_t before_ns = repl->paxos->unknown_leases_until_ns;
+        replicate(moves_head ? head->keyspace : other, MODEL_CHANGE_KEYSPACE_ALTER, "2", "2");
+        while (repl->paxos->unknown_leases_until_ns == before_ns)
+            cluster_step(&w);
+
+        const uint64_t until_ns = repl->paxos->unknown_leases_until_ns;
+        ck_assert_int_eq(until_ns > repli_now(repl) + OCEAN_NS, moves_head);
+        cluster_run(&w, 10 * CLUSTER_S);
+    }
+    tear_down();
+}
+
+/* The commits come through one replica, or through all three. */
+TEST_LOOP(the_leader_moves_to_the_data_centre_of_all_commits, 0, 2)
+{
+    set_up_regions(MEMBERS);
+    for (size_t i = 0; i < 10; i++)
+        succeed(begin(FAR + (_i ? 2 * (i % 3) : 0), make_commit()));
+    ck_assert(!is_leading(LEADER));
+
+    /* Readers do not take it back. */
+    for (int i = 0; i < 3; i++) {
+        cluster_run(&w, 10 * CLUSTER_S);
+        succeed(begin(LEADER, make_read(0)));
+        ck_assert(!is_leading(LEADER));
+    }
+    ck_assert_uint_lt(get_duration(succeed(begin(FAR, make_commit()))), OCEAN_NS + 4 * TRIP_NS);
+    tear_down();
+}
+
+TEST(the_leader_stays_between_writers_on_both_sides)
+{
+    set_up_regions(MEMBERS);
+    const uint64_t prepares = w.net.by_verb[REPL_VERB_PAXOS_PREPARE];
+    for (size_t i = 0; i < 40; i++) {
+        succeed(begin(i % 5 ? FAR : LEADER + 2, make_commit()));
+        cluster_run(&w, i % 3 * CLUSTER_S);
+    }
+
+    ck_assert(is_leading(LEADER));
+    ck_assert_uint_eq(w.net.by_verb[REPL_VERB_PAXOS_PREPARE], prepares);
+    tear_down();
+}
+
+TEST(a_driver_learns_the_place_of_the_leader_in_its_own_data_centre)
+{
+    set_up_regions(MEMBERS);
+    for (size_t leader = 0; leader < MEMBERS; leader++) {
+        cluster_run(&w, 61 * CLUSTER_S);
+        struct call *c = prepare(leader, make_read(0));
+        c->call.connection = 1;
+        succeed(start(leader, c));
+
+        const struct repl *repl = w.nodes[leader].repl;
+        const uint16_t *replica = repli_leader_get_replicas(w.nodes[leader].repl, head)->members;
+        uint64_t place = 1;
+        for (; *replica != repli_self_index(repl); replica++)
+            place += !repli_is_remote(repl, &repl->ring->members[*replica]);
+        ck_assert_uint_eq(c->reply.replica, place);
+    }
+    tear_down();
+}
+
+TEST(the_other_side_takes_over_from_a_dead_leader)
+{
+    set_up_regions(MEMBERS);
+    take_long_lease(FAR);
+    cluster_run(&w, LEASE_NS);
+    cluster_node_kill(&w.nodes[LEADER], false);
+
+    const uint64_t began_ns = w.now_ns;
+    insist(FAR, make_await(1));
+    ck_assert_uint_lt(w.now_ns - began_ns, 12 * OCEAN_NS);
+    tear_down();
+}
+
+/* Commits random bytes through the node, which asks for the replica `leader`. */
+static void commit_noise(size_t node, size_t leader)
+{
+    struct model_db_request request = make_commit();
+    uint8_t *noise = cluster_must(base_arena_alloc(&arena, COMMIT_LEN));
+    for (size_t i = 0; i < COMMIT_LEN; i++)
+        noise[i] = (uint8_t)rng_below(&w.rng, 256);
+    request.commit = base_slice(noise, COMMIT_LEN);
+
+    struct call *c = prepare(node, request);
+    const struct ring_set *replicas = repli_leader_get_replicas(w.nodes[LEADER].repl, head);
+    while (replicas->members[c->call.replica] != repli_self_index(w.nodes[leader].repl))
+        c->call.replica++;
+    succeed(start(node, c));
+}
+
+/* The writer is beside the leader, at a replica across the ocean, or a client across the ocean. */
+TEST_LOOP(a_commit_crosses_the_ocean_once, 0, 3)
+{
+    static const size_t writers[] = {FAR, LEADER, CLIENT};
+    enum { COMMITS = 6 };
+    set_up_regions(MEMBERS);
+    while (!is_leading(FAR))
+        succeed(begin(FAR, make_commit()));
+
+    const uint64_t before = w.net.bytes_between_dcs;
+    for (int i = 0; i < COMMITS; i++)
+        commit_noise(writers[_i], FAR);
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_gt(w.net.bytes_between_dcs - before, COMMITS * COMMIT_LEN);
+    ck_assert_uint_lt(w.net.bytes_between_dcs - before, COMMITS * COMMIT_LEN * 3 / 2);
+    tear_down();
+}
+
+/* The write of the value arrives late, as it does on a connection that is still cold. */
+TEST(acceptors_do_not_recover_the_value_of_a_distant_leader_during_its_lease)
+{
+    set_up_regions(MEMBERS);
+    succeed(begin(LEADER, make_commit()));
+
+    const uint64_t prepares = w.net.by_verb[REPL_VERB_PAXOS_PREPARE];
+    w.options.dc_delay_ns *= 3;
+    succeed(begin(LEADER, make_commit()));
+    w.options.dc_delay_ns /= 3;
+    cluster_run(&w, 5 * CLUSTER_S);
+    ck_assert_uint_eq(w.net.by_verb[REPL_VERB_PAXOS_PREPARE], prepares);
+    tear_down();
+}
+
+/* The bases of the other side are missing, or have the right length and other bytes. */
+TEST_LOOP(a_relay_with_other_bases_gets_the_plain_request, 0, 2)
+{
+    set_up_regions(MEMBERS);
+    commit_noise(LEADER, LEADER);
+    for (size_t node = FAR; node < MEMBERS; node += 2) {
+        const struct base_buf *base = &w.nodes[node].repl->bases->bytes[REPLI_BASE_CHAIN];
+        memset(base->data, 0, base->len);
+        if (_i)
+            repli_delta_close(w.nodes[node].repl);
+    }
+
+    commit_noise(LEADER, LEADER);
+    ck_assert_uint_gt(w.nodes[LEADER].repl->plain_until_ns, 0);
+
+    size_t count = 0;
+    const struct base_slice sent = base_buf_view(w.nodes[LEADER].repl->bases->bytes);
+    for (size_t node = FAR; node < MEMBERS; node += 2)
+        count += w.nodes[node].repl->bases &&
+                 base_slice_equal(base_buf_view(w.nodes[node].repl->bases->bytes), sent);
+    ck_assert_uint_gt(count, 0);
     tear_down();
 }
 
