@@ -920,10 +920,14 @@ static void begin_digest_read(struct repli_fetch *f)
     if (has_spare || f->is_splittable)
         after = repli_get_speculation_delay_ns(f->repl, f->table->options.speculative_retry, left);
 
-    /* All requests of a role wait for its rights, and timeouts raise a percentile to seconds. */
-    if (has_spare && after > repli_slow_threshold_ns(left) &&
-        base_slice_equal(f->table->keyspace, BASE_SLICE_LIT("system_auth")))
-        after = repli_slow_threshold_ns(left);
+    /* All requests of a role wait for its rights, and timeouts raise a percentile to seconds. A
+     * read that needs another data centre gets the time for a round trip. */
+    if (has_spare && base_slice_equal(f->table->keyspace, BASE_SLICE_LIT("system_auth"))) {
+        if (f->required && repli_is_remote(f->repl, &f->ring->members[f->members[f->required - 1]]))
+            after = left / 4;
+        else if (after > repli_slow_threshold_ns(left))
+            after = repli_slow_threshold_ns(left);
+    }
     if (!has_spare && after < repli_slow_threshold_ns(left))
         after = repli_slow_threshold_ns(left); /* splitting discards the requests in flight */
     f->is_speculation_due = after == 0;
