@@ -65,7 +65,7 @@ static const struct help {
      "by keyspace: how long the present writer has held the database's turn"},
     {"database_writers_waiting",
      "by keyspace: writers that wait for the database's turn; take the maximum over the nodes"},
-    {"datacenter_lag_seconds", "by data centre: age of the oldest hint that any node holds for it"},
+    {"datacenter_lag_seconds", "by data centre: age of the oldest hint or batch that waits for it"},
     {"datacenter_needs_repair", "by data centre: 1 if it has missed writes that no hint holds"},
     {"degraded", "1 while the node is in the degraded state that the label names"},
     {"digest_mismatches_total", "reads in which the replicas' digests differed"},

@@ -488,7 +488,7 @@ struct repl_repair_progress {
 /* How far one data centre is behind. Times are in seconds since 1970, and 0 stands for none. */
 struct repl_lag {
     uint32_t dc;       /* a hash of its name */
-    uint32_t behind_s; /* when the oldest hint that waits for one of its members was stored */
+    uint32_t behind_s; /* when the oldest hint or batch that waits for it was stored */
     uint32_t missed_s; /* when one of them last missed a write that only a repair can bring */
 };
 #define REPL_LAGS_MAX 6

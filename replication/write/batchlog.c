@@ -35,7 +35,7 @@
 #include "replication/core/fences.h"
 #include "replication/replication.h"
 #include "replication/write/batchlog_private.h"
-#include "replication/write/write.h"
+#include "replication/write/write_private.h"
 #include "ring/members.h"
 
 #define ENTRIES_MAX 262144u /* maximum number of local entries; more are rejected */
@@ -65,24 +65,43 @@ void repli_batchlog_cancel_replay(struct repli_batchlog *subsystem,
     entry->listed = false;
 }
 
-/* Returns how long an entry waits for its replay. Where a replay may cross data centres, the
- * members of each wait for different times, so that the first can spare the others theirs. */
-static uint64_t get_replay_delay_ns(const struct repl *repl)
+/* Returns how long an entry waits for its replay. With several data centres the first wait is
+ * short, because a client that has exited leaves the other ones without its batch until then. The
+ * members of each wait for different times, so that the first can spare the others their replay. */
+static uint64_t get_replay_delay_ns(const struct repl *repl,
+                                    const struct repli_batchlog_entry *entry)
 {
+    const uint64_t timeout_ns = repl->config.write_timeout_ns;
+    if (!repl->has_several_dcs)
+        return 2 * timeout_ns;
+
     unsigned rank = 0;
-    for (int i = repl->has_several_dcs ? repli_self_index(repl) : 0; i > 0; i--)
+    for (int i = repli_self_index(repl); i > 0; i--)
         rank += !repli_is_remote(repl, &repl->ring->members[i - 1]);
-    return 2 * repl->config.write_timeout_ns + rank % 4 * repl->config.write_timeout_ns / 3;
+
+    const uint64_t short_ns = timeout_ns / 5 + entry->new_len * REPLI_REMOTE_NS_PER_BYTE;
+    return (entry->new_len && short_ns < 2 * timeout_ns ? short_ns : 2 * timeout_ns) +
+           rank % 4 * timeout_ns / 20;
 }
 
 void repli_batchlog_schedule_replay(struct repl *repl, struct repli_batchlog_entry *entry)
 {
     struct repli_batchlog *subsystem = repl->batchlog;
     repli_batchlog_cancel_replay(subsystem, entry);
-    entry->due_ns = repli_now(repl) + get_replay_delay_ns(repl);
-    TAILQ_INSERT_TAIL(&subsystem->replay_list, entry, replay_link);
+    entry->due_ns = repli_now(repl) + get_replay_delay_ns(repl, entry);
+    entry->new_len = 0;
+
+    struct repli_batchlog_entry *previous = TAILQ_LAST(&subsystem->replay_list, repli_replay_list);
+    while (previous && previous->due_ns > entry->due_ns)
+        previous = TAILQ_PREV(previous, repli_replay_list, replay_link);
+    if (previous)
+        TAILQ_INSERT_AFTER(&subsystem->replay_list, previous, entry, replay_link);
+    else
+        TAILQ_INSERT_HEAD(&subsystem->replay_list, entry, replay_link);
+
     entry->listed = true;
     repli_batchlog_arm_replay_timer(repl);
+    repli_lag_refresh_soon(repl);
 }
 
 void repli_batchlog_postpone_replay(struct repl *repl, const uint8_t id[ID_LEN])
@@ -227,6 +246,7 @@ int repli_batchlog_put(struct repl *repl, const uint8_t head[REPLI_BATCH_HEADER_
     if (!(*entry = entry_new(repl, head)))
         return BASE_E_NOMEM;
     (*entry)->busy = true;
+    (*entry)->new_len = mutations.len;
     return BASE_OK;
 }
 

@@ -15,6 +15,7 @@ struct repli_batchlog_entry {
     uint64_t stored_ns;     /* when this process wrote it, or 0 */
     uint64_t due_ns;        /* when it is replayed */
     uint64_t applied_epoch; /* epoch at which its mutations were written together with it, or 0 */
+    size_t new_len;         /* of its mutations until its replay is first scheduled, or 0 */
     bool listed;            /* it is in the replay list */
     bool is_postponed;      /* its replay has once yielded to that of another member */
     bool stored;            /* the row is in the store */
@@ -24,16 +25,16 @@ struct repli_batchlog_entry {
     struct repli_batchlog_entry *next_deleted;
 };
 struct repli_batchlog {
-    struct base_hash_table entries;                 /* all entries, by id */
-    TAILQ_HEAD(, repli_batchlog_entry) replay_list; /* ascending by due_ns */
-    unsigned replays;                               /* replays in progress */
+    struct base_hash_table entries;                                  /* all entries, by id */
+    TAILQ_HEAD(repli_replay_list, repli_batchlog_entry) replay_list; /* ascending by due_ns */
+    unsigned replays;                                                /* replays in progress */
     /* These start the next replay and the next scan, respectively. */
     struct repli_timer timer, scan_timer;
 };
 
 extern const uint8_t repli_batchlog_ckey[1]; /* clustering key of an entry's only row */
 
-/* Moves the entry to the end of the replay list, due in twice the write timeout. */
+/* Schedules the replay of the entry, usually in twice the write timeout. */
 void repli_batchlog_schedule_replay(struct repl *repl, struct repli_batchlog_entry *entry);
 /* Removes the entry from the replay list, if it is in it. */
 void repli_batchlog_cancel_replay(struct repli_batchlog *subsystem,

@@ -22,11 +22,20 @@
 #include "replication/write/write_private.h"
 #include "ring/members.h"
 
+#define ID_LEN REPLI_BATCH_ID_LEN /* also of a host ID */
 #define STANDBY_NS UINT64_C(2000000000)
-/* A silent custodian delays the response by this part of the write timeout. */
+/* A silent custodian delays the response by this part of the write timeout, and by the time
+ * for the bytes. */
 #define TIMEOUT_DIVISOR 16u
+#define LOCAL_NS_PER_BYTE UINT64_C(250)
 
-enum custody_kind { CUSTODY_WRITE, CUSTODY_STAND_BY, CUSTODY_RELEASE, CUSTODY_REPLAY };
+enum custody_kind {
+    CUSTODY_WRITE,
+    CUSTODY_STAND_BY,
+    CUSTODY_RELEASE,
+    CUSTODY_REPLAY,
+    CUSTODY_MISS
+};
 
 /* The coordinator. */
 
@@ -68,7 +77,8 @@ bool repli_custody_request(struct repl *repl, struct repli_write_unit *unit,
     if (is_sent)
         repli_call_start(repl, &custody->call, repli_member_peer(repl, (size_t)member),
                          REPL_LANE_POINT, REPL_VERB_CUSTODY, base_buf_view(&body),
-                         repl->config.write_timeout_ns / TIMEOUT_DIVISOR);
+                         repl->config.write_timeout_ns / TIMEOUT_DIVISOR +
+                             body.len * LOCAL_NS_PER_BYTE);
     base_buf_fini(&body);
     return is_sent;
 }
@@ -89,17 +99,34 @@ void repli_custody_release(struct repl *repl, const struct repli_write_unit *uni
                        REPL_VERB_CUSTODY, base_slice(body, (size_t)(end - body)));
 }
 
-void repli_custody_announce_replay(struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN])
+/* Sends a notice to the other live members. Two local ones are enough to record a miss. */
+static void announce(struct repl *repl, enum custody_kind kind, const uint8_t id[ID_LEN])
 {
-    uint8_t body[2 + REPLI_BATCH_ID_LEN] = {CUSTODY_REPLAY};
+    uint8_t body[2 + ID_LEN] = {(uint8_t)kind};
     if (!repl->has_several_dcs || !repl_has_feature(repl, REPL_FEATURE_FORWARDING))
         return;
 
-    memcpy(body + 2, id, REPLI_BATCH_ID_LEN);
-    for (size_t i = 0; i < repl->ring->member_count; i++)
-        if (!repli_is_self(repl, repl->ring->members[i].host_id))
-            repli_send_one_way(repl, repli_member_peer(repl, i), REPL_LANE_GOSSIP,
-                               REPL_VERB_CUSTODY, base_slice(body, sizeof body));
+    memcpy(body + 2, id, ID_LEN);
+    for (size_t i = 0, left = kind == CUSTODY_MISS ? 2 : SIZE_MAX;
+         left && i < repl->ring->member_count; i++) {
+        const struct ring_member *m = &repl->ring->members[i];
+        if (repli_is_self(repl, m->host_id) || !repl_is_alive(repl, m->host_id) ||
+            (kind == CUSTODY_MISS && repli_is_remote(repl, m)))
+            continue;
+        left--;
+        repli_send_one_way(repl, repli_member_peer(repl, i), REPL_LANE_GOSSIP, REPL_VERB_CUSTODY,
+                           base_slice(body, sizeof body));
+    }
+}
+
+void repli_custody_announce_replay(struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN])
+{
+    announce(repl, CUSTODY_REPLAY, id);
+}
+
+void repli_custody_announce_miss(struct repl *repl, struct base_uuid host_id)
+{
+    announce(repl, CUSTODY_MISS, host_id.bytes);
 }
 
 /* The custodian. */
@@ -231,19 +258,22 @@ void repli_custody_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
     struct base_err err;
+    struct base_uuid host_id;
     uint64_t number;
     uint8_t kind;
     int rc = BASE_OK;
 
     base_err_clear(&err);
     const bool is_valid =
-        base_get_u8(&reader, &kind) && base_get_varint(&reader, &number) && kind <= CUSTODY_REPLAY;
+        base_get_u8(&reader, &kind) && base_get_varint(&reader, &number) && kind <= CUSTODY_MISS;
     struct repli_custody *c = is_valid ? find_custody(repl, in->message.sender, number) : NULL;
 
-    if (!is_valid || (kind == CUSTODY_REPLAY && base_reader_left(&reader) != REPLI_BATCH_ID_LEN))
+    if (!is_valid || (kind >= CUSTODY_REPLAY && base_reader_left(&reader) != ID_LEN))
         rc = base_err_set(&err, BASE_E_CORRUPT, "the CUSTODY request is malformed");
     else if (kind == CUSTODY_REPLAY)
         repli_batchlog_postpone_replay(repl, reader.next);
+    else if (kind == CUSTODY_MISS && base_get_uuid(&reader, &host_id))
+        repli_lag_note_missed(repl, host_id);
     else if (!c && kind != CUSTODY_RELEASE)
         rc = take_custody(repl, in, kind == CUSTODY_STAND_BY, number,
                           base_slice(reader.next, base_reader_left(&reader)), &err);

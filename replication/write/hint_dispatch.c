@@ -39,7 +39,6 @@
 #define MESSAGE_BYTES_MIN (64u * 1024u)
 #define MESSAGE_BYTES_MAX (2u << 20) /* of all passes together */
 #define PAGE_MESSAGES 4u             /* each page costs a sync, and thus a round trip */
-#define REMOTE_NS_PER_BYTE 10000u    /* 100 kB/s */
 #define PAGES_PER_S_MAX 16u
 /* While the node serves clients, the part of the rate above this floor is divided. */
 #define BUSY_FLOOR_BYTES_S (1u << 20)
@@ -462,7 +461,7 @@ static uint64_t get_timeout_ns(const struct repl *repl, const struct repli_hint_
 {
     const uint64_t tries = 1 + (host->fails < 15 ? host->fails : 15);
     return repl->config.write_timeout_ns +
-           (repli_is_remote(repl, member) ? tries * len * REMOTE_NS_PER_BYTE : 0);
+           (repli_is_remote(repl, member) ? tries * len * REPLI_REMOTE_NS_PER_BYTE : 0);
 }
 
 /* Charges the collected step to the throttle, and sends its mutations: some to the host, the others
@@ -671,6 +670,8 @@ void repli_hints_on_epoch(struct repl *repl)
         hints->placement_changed_us =
             repli_take_sequence(repl) + (int64_t)(2 * repl->config.write_timeout_ns / 1000);
     }
+    if (hints && !repli_is_coordinator_only(repl))
+        repli_lag_inherit(repl);
     if (hints && hints->scanned)
         repli_hint_dispatch_all(repl);
 }

@@ -437,7 +437,8 @@ void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
                  : put_start(repl, &hint, forwards_on_refusal);
     base_buf_fini(&stamped);
 
-    if (rc != BASE_OK && rc != BASE_E_NOTFOUND)
+    /* The sender of a hint tries other members, and notes the miss if all refuse. */
+    if (rc != BASE_OK && rc != BASE_E_NOTFOUND && (forwards_on_refusal || rc != BASE_E_OVERLOADED))
         repli_lag_note_missed(repl, hint.host_id);
     if (rc != BASE_OK && hint.done)
         hint.done(repl, hint.ctx, rc, (struct repli_receipt){0});
@@ -471,7 +472,6 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in, str
                      "cannot store a hint for this host: hinted handoff is disabled, the host has "
                      "been down too long, or hint storage is full");
     } else if (!repli_admit(repl, in->message.body.len + REPLI_WRITE_OP_COST)) {
-        repli_lag_note_missed(repl, hint.host_id);
         repli_refuse(repl, in, BASE_E_OVERLOADED, "too many requests are in flight on this node");
     } else {
         /* Do not forward the hint again if the local store rejects it. The sender tries other
@@ -690,6 +690,7 @@ static void hints_start(struct repl *repl)
     repl->hints->placement_epoch = repl->ring->placement_epoch;
     repl->hints->placement_changed_us = repl->ring->placement_epoch ? repli_take_sequence(repl) : 0;
     count_start(repl, NULL);
+    repli_lag_inherit(repl);
     repli_lag_refresh_soon(repl);
 }
 

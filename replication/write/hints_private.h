@@ -60,12 +60,13 @@ struct repli_hints {
     uint8_t saved_lags[REPL_MISSED_LEN];
     struct repl_meta_op lags_put;
     bool is_saving_lags;
+    size_t staying_count; /* the members that were not LEAVING in the previous epoch */
 };
 
 /* Loads the saved lags from repl->initial. */
 void repli_lag_open(struct repl *repl);
-/* Schedules a new computation of the lags, which then repeats while there is any. */
-void repli_lag_refresh_soon(struct repl *repl);
+/* Takes over what the members that are leaving owe to other data centres. */
+void repli_lag_inherit(struct repl *repl);
 
 /* Returns the hint state for a target host, or NULL if there is none. */
 struct repli_hint_host *repli_hint_host_find(const struct repl *repl, struct base_uuid host_id);

@@ -3,17 +3,19 @@
  * none.
  *
  * Invariants:
- *  1. `behind_s` follows from the stored hints, and is recomputed each second while there are any.
+ *  1. `behind_s` follows from the stored hints and batches, and is recomputed each second while there are any.
  *  2. `missed_s` is saved in the catalog within a second, and is cleared only by a repair that
  *     began later and covered all ranges of the data centre. */
 #include "base/checksum.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
+#include "replication/write/batchlog_private.h"
 #include "replication/write/hints_private.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"
 
 #define REFRESH_NS UINT64_C(1000000000)
+#define OVERDUE_NS UINT64_C(2000000000)
 #define ANY_DC 0u /* the last entry has this if there are more data centres than entries */
 
 static uint32_t hash_dc(struct base_slice dc)
@@ -111,6 +113,24 @@ static void save_lags(struct repl *repl)
         on_saved(&hints->lags_put);
 }
 
+/* Counts the oldest batchlog entry as a lag of all other data centres, if it is overdue. */
+static void add_batch_lags(struct repl *repl)
+{
+    uint64_t age_ns = 0;
+    BASE_HASH_FOREACH (const struct repli_batchlog_entry, entry, &repl->batchlog->entries, by_id) {
+        const uint64_t ns = entry->stored_ns ? repli_now(repl) - entry->stored_ns : OVERDUE_NS;
+        age_ns = entry->stored && ns > age_ns ? ns : age_ns;
+    }
+
+    for (size_t i = 0; age_ns >= OVERDUE_NS && i < repl->ring->member_count; i++) {
+        const struct ring_member *m = &repl->ring->members[i];
+        struct repl_lag *lag = repli_is_remote(repl, m) ? find_or_add_lag(repl, m->host_id) : NULL;
+        if (lag)
+            keep_earlier(&lag->behind_s,
+                         (uint32_t)repli_now_s(repl) - (uint32_t)(age_ns / 1000000000));
+    }
+}
+
 static void refresh_lags(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_hints *hints = repl->hints;
@@ -126,9 +146,10 @@ static void refresh_lags(struct repl *repl, struct repli_timer *timer)
         if (lag)
             keep_earlier(&lag->behind_s, (uint32_t)(host->oldest_us / 1000000));
     }
+    add_batch_lags(repl);
 
     for (size_t i = 0; i < REPL_LAGS_MAX; i++)
-        if (is_used(&hints->lags[i]))
+        if (is_used(&hints->lags[i]) || (repl->has_several_dcs && repl->batchlog->entries.count))
             repli_timer_arm_after(repl, timer, REFRESH_NS);
     memcpy(progress.lags, hints->lags, sizeof progress.lags);
     repli_gossip_set_progress(repl, &progress);
@@ -143,8 +164,15 @@ void repli_lag_refresh_soon(struct repl *repl)
 
 void repli_lag_note_missed(struct repl *repl, struct base_uuid host_id)
 {
-    struct repl_lag *lag = repli_is_coordinator_only(repl) ? NULL : find_or_add_lag(repl, host_id);
-    if (!lag || repl->closing)
+    if (repl->closing)
+        return;
+    if (repli_is_coordinator_only(repl)) {
+        repli_custody_announce_miss(repl, host_id);
+        return;
+    }
+
+    struct repl_lag *lag = find_or_add_lag(repl, host_id);
+    if (!lag)
         return;
 
     /* The first loss is saved at once, because the node may be about to stop. */
@@ -153,6 +181,36 @@ void repli_lag_note_missed(struct repl *repl, struct base_uuid host_id)
     if (is_first)
         save_lags(repl);
     repli_lag_refresh_soon(repl);
+}
+
+void repli_lag_inherit(struct repl *repl)
+{
+    const struct ring_member *members = repl->ring->members,
+                             *end = members + repl->ring->member_count;
+
+    /* Nothing is known of a member that has been removed without leaving first. */
+    const bool has_vanished = repl->ring->member_count < repl->hints->staying_count;
+    repl->hints->staying_count = 0;
+
+    for (const struct ring_member *m = members; m < end; m++) {
+        if (has_vanished && repli_is_remote(repl, m))
+            repli_lag_note_missed(repl, m->host_id);
+        repl->hints->staying_count += m->state != RING_MEMBER_LEAVING;
+        if (m->state != RING_MEMBER_LEAVING || repli_is_self(repl, m->host_id) ||
+            !repl->has_several_dcs)
+            continue;
+
+        /* A member that is gone hands over no hints, and may have had some without a report. */
+        const struct repl_lag *lags = repli_gossip_get_progress(repl, m->host_id)->lags;
+        const bool is_unknown = m->gone && !repli_gossip_get(repl, m->host_id).generation;
+        for (const struct ring_member *target = members; target < end; target++) {
+            bool is_owed = is_unknown;
+            for (const struct repl_lag *lag = lags; lag < lags + REPL_LAGS_MAX; lag++)
+                is_owed |= covers(lag, hash_dc(target->dc)) && (m->gone || lag->missed_s);
+            if (is_owed && !base_slice_equal(target->dc, m->dc))
+                repli_lag_note_missed(repl, target->host_id);
+        }
+    }
 }
 
 void repli_lag_open(struct repl *repl)

@@ -254,8 +254,13 @@ BASE_MUST int repli_deferred_value_put(struct base_buf *out, int64_t created_us,
 bool repli_deferred_value_get(struct base_slice value, int64_t *created_us,
                               struct base_slice *mutations);
 
+/* The time that a byte may need to reach another data centre, which is a rate of 100 kB/s. */
+#define REPLI_REMOTE_NS_PER_BYTE UINT64_C(10000)
+
+/* Schedules a new computation of the lags, which then repeats while there is any (lag.c). */
+void repli_lag_refresh_soon(struct repl *repl);
 /* Records that the member has missed a write for which no hint exists, so that `status` asks for a
- * repair (lag.c). */
+ * repair. A coordinator-only node tells the members. */
 void repli_lag_note_missed(struct repl *repl, struct base_uuid host_id);
 
 /* Custody (custody.c). */
@@ -267,8 +272,10 @@ bool repli_custody_request(struct repl *repl, struct repli_write_unit *unit,
 /* Releases the custodian that stands by for the unit, if every replica in another data centre has
  * the write or a hint. */
 void repli_custody_release(struct repl *repl, const struct repli_write_unit *unit);
-/* Tells the other members that this one is replaying a batch, if there are several data centres. */
+/* These tell the other members that this node is replaying a batch, or that a member has missed a
+ * write. They do nothing in a cluster with one data centre. */
 void repli_custody_announce_replay(struct repl *repl, const uint8_t id[REPLI_BATCH_ID_LEN]);
+void repli_custody_announce_miss(struct repl *repl, struct base_uuid host_id);
 void repli_custody_handle(struct repl *repl, struct repl_inbound *in);
 void repli_custody_drain(struct repl *repl); /* starts the writes that stand by */
 void repli_custody_close(struct repl *repl); /* All writes must have ended. */

@@ -5,6 +5,7 @@
 
 #include "base/consistency.h"
 #include "model/schema/change.h"
+#include "replication/core/core.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "ring/members.h"
@@ -305,6 +306,8 @@ TEST_LOOP(batch_is_replayed_once, 0, 2)
     cluster_run(&w, 100 * CLUSTER_MS);
     cluster_node_kill(&w.nodes[CLIENT], false);
     w.options.lost_verb = _i ? REPL_VERB_WRITE : 0;
+    cluster_run(&w, w.options.config.write_timeout_ns);
+    ck_assert(_i || wt_get(1, 1, 1)[0] == 'x');
     cluster_run(&w, 60 * CLUSTER_S);
 
     ck_assert_uint_eq(count_copies(1) + count_copies(2), 2 * MEMBERS);
@@ -352,6 +355,83 @@ TEST(lag_is_the_age_of_the_oldest_hint)
     cluster_run(&w, 15 * CLUSTER_S);
     ck_assert_uint_eq(get_lag("dc2").behind_s, 0);
     ck_assert_uint_eq(get_lag("dc2").missed_s, 0);
+    wt_end();
+}
+
+/* The batch is never known to be durable, so its entries stay. */
+TEST(overdue_batch_is_a_lag)
+{
+    struct wt_write t;
+    begin(NULL);
+    w.options.lost_verb = REPL_VERB_SYNC;
+
+    wt_write_init(&t, BASE_CL_LOCAL_QUORUM);
+    t.write.spec.logged = true;
+    wt_add(&t, CLIENT, 1, 1, value, 0);
+    wt_add(&t, CLIENT, 2, 1, value, 0);
+    wt_begin(&t, CLIENT);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+    cluster_run(&w, 10 * CLUSTER_S);
+    ck_assert_uint_ne(get_lag("dc2").behind_s, 0);
+
+    w.options.lost_verb = 0;
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_uint_eq(get_lag("dc2").behind_s, 0);
+    wt_end();
+}
+
+/* The members refuse custody, and the client's hints do not arrive. */
+TEST(client_reports_a_write_without_a_hint)
+{
+    begin(NULL);
+    cut_from_dc2(CLIENT);
+    w.options.lost_verb = REPL_VERB_HINT;
+    for (size_t local = 0; local < MEMBERS; local += 2)
+        w.nodes[local].repl->draining = true;
+
+    (void)wt_put(CLIENT, 1, 1, value, BASE_CL_LOCAL_QUORUM);
+    for (size_t local = 0; local < MEMBERS; local += 2)
+        w.nodes[local].repl->draining = false;
+    cluster_run(&w, 15 * CLUSTER_S);
+    ck_assert_uint_ne(get_lag("dc2").missed_s, 0);
+    wt_end();
+}
+
+static void disable_auto_repair(struct cluster_options *o)
+{
+    o->config.repair_interval_ns = 0;
+}
+
+/* With six members no range moves, so the removal takes a single epoch. */
+TEST_LOOP(removed_member_takes_hints_along, 0, 2)
+{
+    const unsigned count = _i ? 8 : 6;
+    wt_init(&(struct wt_options){.nodes = count, .dcs = 2, .rf = 3, .tune = disable_auto_repair});
+    wt_start_all();
+    cluster_run(&w, 5 * CLUSTER_S);
+    repl_hints_pause(w.nodes[0].repl, true);
+    for (size_t remote = 1; remote < count; remote += 2)
+        block(0, remote);
+    ck_assert_int_eq(wt_put(0, 1, 1, "x", BASE_CL_LOCAL_QUORUM), BASE_OK);
+    cluster_run(&w, 30 * CLUSTER_S);
+    cluster_node_kill(&w.nodes[0], false);
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_uint_eq(get_lag("dc2").missed_s, 0);
+
+    struct base_buf topology;
+    base_buf_init(&topology, SIZE_MAX);
+    ck_assert_int_eq(ring_change_encode(&(struct ring_change){.kind = RING_CHANGE_REMOVE,
+                                                              .host_id = w.nodes[0].host_id},
+                                        &topology),
+                     BASE_OK);
+    wt_change(2, &(struct model_change){.kind = MODEL_CHANGE_TOPOLOGY,
+                                        .topology = base_buf_view(&topology)});
+    base_buf_fini(&topology);
+
+    cluster_run(&w, 60 * CLUSTER_S);
+    ck_assert_uint_eq(repl_ring(w.nodes[2].repl)->member_count, count - 1);
+    ck_assert_uint_ne(get_lag("dc2").missed_s, 0);
     wt_end();
 }
 
