@@ -359,8 +359,8 @@ static void store_slot_hint(struct repl *repl, struct repli_slot *slot)
 
     bool any = op->consistency == BASE_CL_ANY,
          hold = op->write && repli_is_coordinator_only(repl) && !op->deliver_or_hint;
-    struct repli_hint hint = {slot->host_id, unit->body, unit->mutation_count, op->deferred_us,
-                              .ctx = slot};
+    struct repli_hint hint = {slot->host_id,   unit->body,  unit->mutation_count,
+                              op->deferred_us, .ctx = slot, .is_retried = op->is_in_custody};
     if (!hold && !op->deliver_or_hint && op->log == REPLI_LOG_NONE && !(any && op->write)) {
         slot->hint = REPLI_HINT_STORED; /* nothing waits for the result */
         repli_hint_put(repl, hint, op->epoch, true);

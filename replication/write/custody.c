@@ -23,6 +23,8 @@
 #include "ring/members.h"
 
 #define ID_LEN REPLI_BATCH_ID_LEN /* also of a host ID */
+#define TRIES_MAX 5u
+#define RETRY_NS UINT64_C(500000000)
 #define STANDBY_NS UINT64_C(2000000000)
 /* A silent custodian delays the response by this part of the write timeout, and by the time
  * for the bytes. */
@@ -131,7 +133,8 @@ void repli_custody_announce_miss(struct repl *repl, struct base_uuid host_id)
 
 /* The custodian. */
 
-/* Mutations in custody. They stand by while `timer` is armed, and are otherwise being written. */
+/* Mutations in custody. They stand by or await a retry while `timer` is armed, and are otherwise
+ * being written. */
 struct repli_custody {
     struct repl *repl;
     struct base_hash_entry by_number; /* in repl->writes->custodies */
@@ -140,7 +143,7 @@ struct repli_custody {
     struct repli_timer timer;
     struct base_buf mutations; /* stamped with the coordinator's epoch */
     size_t admitted;           /* the admission cost until the write takes it over, or 0 */
-    uint64_t epoch;            /* at which the write began */
+    unsigned tries;
     struct repl_write write;
 };
 
@@ -165,17 +168,25 @@ static void custody_free(struct repl *repl, struct repli_custody *c)
     free(c);
 }
 
-/* A write that spans a change of the schema may have failed because one of its tables was dropped.
- * It is then repeated without that table. */
+/* A write fails if one of its tables is dropped, and is then repeated without that table. It also
+ * fails if the store is too busy for its hints. */
 static void on_written(struct repl_write *write)
 {
     struct repli_custody *c = BASE_CONTAINER(write, struct repli_custody, write);
     struct repl *repl = c->repl;
+    const bool has_failed = write->outcome.rc != BASE_OK && !repl->closing;
 
-    if (write->outcome.rc != BASE_OK && repl_epoch(repl) > c->epoch && !repl->closing)
-        repli_timer_arm_after(repl, &c->timer, 0);
-    else
-        custody_free(repl, c);
+    if (has_failed && ++c->tries < TRIES_MAX && !repl->draining) {
+        c->admitted = c->mutations.len + REPLI_WRITE_OP_COST;
+        repli_admit_unconditionally(repl, c->admitted);
+        repli_timer_arm_after(repl, &c->timer, RETRY_NS);
+        return;
+    }
+
+    for (size_t i = 0; has_failed && i < repl->ring->member_count; i++)
+        if (repli_is_remote(repl, &repl->ring->members[i]))
+            repli_lag_note_missed(repl, repl->ring->members[i].host_id);
+    custody_free(repl, c);
 }
 
 /* Removes the mutations of dropped tables, and returns the number of the others. */
@@ -207,7 +218,6 @@ static void begin_write(struct repl *repl, struct repli_timer *timer)
     }
 
     release_admission(repl, c);
-    c->epoch = repl_epoch(repl);
     c->write.done = on_written;
     c->write.spec = (struct model_write){.mutations = base_buf_view(&c->mutations),
                                          .mutation_count = count,

@@ -437,8 +437,7 @@ void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
                  : put_start(repl, &hint, forwards_on_refusal);
     base_buf_fini(&stamped);
 
-    /* The sender of a hint tries other members, and notes the miss if all refuse. */
-    if (rc != BASE_OK && rc != BASE_E_NOTFOUND && (forwards_on_refusal || rc != BASE_E_OVERLOADED))
+    if (rc != BASE_OK && rc != BASE_E_NOTFOUND && !(hint.is_retried && rc == BASE_E_OVERLOADED))
         repli_lag_note_missed(repl, hint.host_id);
     if (rc != BASE_OK && hint.done)
         hint.done(repl, hint.ctx, rc, (struct repli_receipt){0});
@@ -484,7 +483,7 @@ static void store_forwarded_hint(struct repl *repl, struct repl_inbound *in, str
 static void hints_handle(struct repl *repl, struct repl_inbound *in)
 {
     struct base_reader reader = base_reader(in->message.body);
-    struct repli_hint hint = {.done = hint_request_done, .ctx = in};
+    struct repli_hint hint = {.done = hint_request_done, .ctx = in, .is_retried = true};
     struct base_err err = {0};
     int rc = repli_write_check_allowed(repl, false, &err);
     if (rc != BASE_OK) {

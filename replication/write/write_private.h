@@ -231,6 +231,7 @@ struct repli_hint {
     /* May be NULL. After OK, `holder` is the node that has the hint. */
     void (*done)(struct repl *repl, void *ctx, int rc, struct repli_receipt holder);
     void *ctx;
+    bool is_retried; /* after OVERLOADED, its owner tries again or notes the miss */
 };
 /* Stores a copy of the hint, whose mutations were accepted under `epoch`. Calls `done` with OK once
  * the hint is in the commit log, or with an error, possibly before this function returns. A

@@ -8,6 +8,7 @@
 #include "replication/core/core.h"
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
+#include "replication/write/hints_private.h"
 #include "ring/members.h"
 
 /* The even members are in dc1, as is the client. The odd ones are in dc2. */
@@ -244,6 +245,29 @@ TEST(custodian_stores_the_hints)
     cluster_heal_links(&w);
     cluster_run(&w, 70 * CLUSTER_S);
     ck_assert_uint_eq(count_copies(1), MEMBERS);
+    wt_end();
+}
+
+static void set_pending_hint_bytes(uint64_t bytes)
+{
+    for (size_t local = 0; local < MEMBERS; local += 2)
+        w.nodes[local].repl->hints->pending_bytes = bytes;
+}
+
+TEST(custodian_outlasts_a_busy_hint_store)
+{
+    begin(NULL);
+    kill_dc2();
+    set_pending_hint_bytes(32 << 20);
+
+    ck_assert_int_eq(wt_put(CLIENT, 1, 1, value, BASE_CL_LOCAL_QUORUM), BASE_OK);
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_eq(count_hints(), 0);
+    set_pending_hint_bytes(0);
+    cluster_run(&w, 10 * CLUSTER_S);
+
+    ck_assert_uint_eq(count_hints(), 3);
+    ck_assert_uint_eq(repl_get_lag(w.nodes[2].repl, BASE_SLICE_LIT("dc2")).missed_s, 0);
     wt_end();
 }
 
