@@ -312,8 +312,8 @@ static const struct {
           "columns and elements of sets and maps. Lists and counters that differ cannot be merged "
           "in general; they are reported and left unchanged.\n"
           "A new keyspace keeps a replication that a user has chosen. Otherwise, as for the "
-          "keyspace public of an embedded store, it gets up to three replicas in each data "
-          "centre.\n"
+          "keyspace public of an embedded store, it gets up to three replicas in the data "
+          "centre of the node that the command contacts.\n"
           "Each of FROM and TO is " LOCATION_HELP
           " A directory may be in use. A cluster may need credentials: the cluster secret for "
           "http://, or a password for cassandra://, which can also be given in "

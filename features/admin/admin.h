@@ -95,8 +95,8 @@ extern const struct node_service admin_monitor_service;
  * cassandra://, no member counts as down. Blocks, and returns the errors of the request. */
 BASE_MUST int admin_get_topology(struct node_session *session, struct base_arena *arena,
                                  struct backup_topology *out, struct base_err *err);
-/* Creates a keyspace with up to three replicas in each data centre, unless it exists. Except over
- * cassandra://, its replication then grows with the cluster. */
+/* Creates a keyspace with up to three replicas in the session's data centre, unless it exists.
+ * Except over cassandra://, its replication then grows with that data centre. */
 BASE_MUST int admin_create_keyspace(struct node_session *session, const char *name,
                                     struct base_err *err);
 /* Makes a schema change that needs the default keyspace, in a cluster that lacks it, fail with an

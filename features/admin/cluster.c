@@ -107,6 +107,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     snapshot->stats = *repl_get_stats(repl);
     net_internode_get_stats(node_internode(snapshot_task->node), &snapshot->internode);
     repl_streaming_get(repl, &snapshot->streaming);
+    snprintf(snapshot->local_dc, sizeof snapshot->local_dc, "%.*s", BASE_SLICE_ARG(repl_dc(repl)));
     snapshot->stream_count =
         repl_streams_get(repl, snapshot->streams, BASE_COUNT(snapshot->streams));
 }
@@ -540,6 +541,7 @@ int admini_status(struct admini_call *call)
 {
     BASE_TRY(admini_read_cluster(call));
     BASE_TRY(put_members(call));
+    admini_put_str(call, "local_datacenter", call->cluster.local_dc);
     put_repair_blockers(call);
     put_lags(call);
     return put_warnings(call);

@@ -8,6 +8,7 @@
 #include "features/auth/auth.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
+#include "node/config/location.h"
 #include "node/core/parts.h"
 
 enum { RESPONSE_SIZE_MAX = 64 << 20 };
@@ -73,17 +74,25 @@ int admin_get_topology(struct node_session *session, struct base_arena *arena,
     *out = (struct backup_topology){0};
 
     if (node_is_foreign(node)) {
-        rc = add_rows(out, session, "peers_v2", arena, err);
+        rc = add_rows(out, session, "local", arena, err);
+        /* Unless the URL names a data centre, the driver uses that of its contact point. */
+        out->local_dc = node->location->dc[0] || !out->dc_count ? base_slice_str(node->location->dc)
+                                                                : out->dcs[0].name;
+        if (rc == BASE_OK)
+            rc = add_rows(out, session, "peers_v2", arena, err);
         if (rc == BASE_E_INVALID) /* ScyllaDB lacks that table. */
             rc = add_rows(out, session, "peers", arena, err);
-        if (rc == BASE_OK)
-            rc = add_rows(out, session, "local", arena, err);
     } else if (!node_is_standalone(node)) {
-        struct base_buf status;
+        struct base_buf status, dc;
+        base_buf_init_in_arena(&dc, arena, RESPONSE_SIZE_MAX);
         base_buf_init_in_arena(&status, arena, RESPONSE_SIZE_MAX);
         rc = admin_run(node_session_node(session), session, "status", NULL, 0, &status, err);
         if (rc == BASE_OK)
             rc = add_members(out, base_json_member(base_buf_view(&status), "nodes"), arena, err);
+        /* The directory's owner answers, and one of release 0.7.0 does not name its data centre. */
+        if (rc == BASE_OK && base_json_member(base_buf_view(&status), "local_datacenter").len)
+            rc = base_json_get_string(base_buf_view(&status), "local_datacenter", &dc);
+        out->local_dc = base_buf_view(&dc);
     }
 
     return rc == BASE_OK ? rc

@@ -192,7 +192,8 @@ static int create_keyspace(struct push_target *t, struct base_err *err)
     BASE_TRY(select_values(t, format(t, "SELECT data_center FROM system.local"), &local, err));
     BASE_TRY(select_values(t, format(t, "SELECT data_center FROM system.peers_v2"), &peers, err));
     struct backup_topology topology = {
-        base_arena_alloc(&t->arena, (peers.count + 1) * sizeof *topology.dcs), 0};
+        .dcs = base_arena_alloc(&t->arena, (peers.count + 1) * sizeof *topology.dcs),
+        .local_dc = local.items[0]};
     peers.items[peers.count] = local.items[0];
     for (size_t i = 0; topology.dcs && i <= peers.count; i++)
         if (peers.items[i].len)

@@ -235,9 +235,17 @@ static int check_set_alive(const struct repl *repl, const struct repli_requireme
 
     if (need->each_dc || outcome->alive >= outcome->required)
         return BASE_OK;
+
+    const bool is_elsewhere =
+        need->local_only && ring_placement_rf(placement, repl->config.dc) == 0;
     return base_err_set(&outcome->err, BASE_E_UNAVAILABLE,
-                        "Cannot achieve consistency level %s: %u required, %u alive", name,
-                        outcome->required, outcome->alive);
+                        "Cannot achieve consistency level %s: %u required, %u alive%s", name,
+                        outcome->required, outcome->alive,
+                        is_elsewhere
+                            ? ". The keyspace has no replicas in this data centre; add some with "
+                              "ALTER KEYSPACE, or use a level that is not local (in SQL, "
+                              "ringlet_consistency('QUORUM'))"
+                            : "");
 }
 
 int repli_check_alive(const struct repl *repl, const struct repli_requirement *need,

@@ -8,6 +8,7 @@
 #include "vtab/pages/pages_private.h"
 #include "vtab/sqlite/header.h"
 #include "vtab/sqlite/peek.h"
+#include "vtab/sqlite/statement.h"
 
 enum { PAGE_SIZE_MIN = 512, PAGE_SIZE_MAX = 65536 };
 
@@ -376,8 +377,12 @@ static int take_snapshot(struct vtabi_file *file, struct base_err *err)
     file->view = VTABI_VIEW_SNAPSHOT;
     if (may_be_for_names && vtabi_names_is_checking(file))
         return vtabi_names_begin_check(file, err);
+
+    /* SQLite ignores a failed check of its schema, and one statement can cause many, as PRAGMA
+     * table_list does for a broken view. Only the first of them waits for the majority. */
     if (!(file->is_retry || pages_expects_write(connection)) || !has_statement(file, is_write))
-        return pages_begin(connection, err);
+        return file->has_failed_check ? pages_try_begin(connection, err)
+                                      : pages_begin(connection, err);
 
     file->is_timing = file->is_retry;
     return pages_begin_in_turn(connection, file->is_retry ? call_busy_handler : stop_waiting, file,
@@ -452,10 +457,13 @@ static int file_lock(sqlite3_file *handle, int lock)
     if (lock <= file->lock)
         return SQLITE_OK;
 
-    if (file->lock == SQLITE_LOCK_NONE)
+    if (file->lock == SQLITE_LOCK_NONE) {
         rc = take_snapshot(file, &err);
-    else if (file->lock == SQLITE_LOCK_SHARED)
+        file->has_failed_check =
+            rc == BASE_E_UNAVAILABLE && vtabi_running_statement_count(*file->db) == 0;
+    } else if (file->lock == SQLITE_LOCK_SHARED) {
         rc = take_turn(file, &err);
+    }
     if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE && file->view != VTABI_VIEW_SEALED)
         rc = check_snapshot(handle, &err);
     if (rc == BASE_OK) {

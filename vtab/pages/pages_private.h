@@ -45,6 +45,7 @@ struct vtabi_file {
     int lock; /* SQLITE_LOCK_* */
     enum vtabi_view view;
     bool may_have_stale_names; /* SQLite has loaded a schema that the majority did not confirm */
+    bool has_failed_check;     /* the latest SHARED lock found no majority while no statement ran */
     bool was_refused;          /* the latest lock was RESERVED, and SQLite may try it again */
     bool is_retry;             /* that was so when it took the SHARED lock */
     bool is_timing;            /* the busy handler is counting this wait for the turn */

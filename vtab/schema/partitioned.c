@@ -264,14 +264,10 @@ static int check_unused(sqlite3 *db, const char *schema, const char *name, struc
     return vtabi_finalize(db, row, rc, err);
 }
 
-int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
-                                 struct base_err *err)
+/* Returns EXISTS if the latest commit of the main database has a table or a view called `name`. */
+static int check_unused_in_main(sqlite3 *db, const char *name, struct base_err *err)
 {
-    if (!table->is_mirrored)
-        return BASE_OK;
-
     /* An earlier snapshot may lack the name. Only the turn proves that it is still the latest. */
-    sqlite3 *db = table->host->db;
     if (sqlite3_txn_state(db, "main") == SQLITE_TXN_READ) {
         const struct vtabi_protection protection = vtabi_unprotect_schema(db);
         const int locked = vtabi_exec(db, err, "DELETE FROM main.sqlite_schema WHERE 0");
@@ -293,6 +289,21 @@ int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *na
     sqlite3_free(condition);
     base_buf_fini(&names);
     return rc;
+}
+
+int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
+                                 struct base_err *err)
+{
+    const int rc = table->is_mirrored ? check_unused_in_main(table->host->db, name, err) : BASE_OK;
+    if (rc == BASE_OK || sqlite3_extended_errcode(table->host->db) != VTABI_IOERR_UNAVAILABLE)
+        return rc;
+
+    return base_err_set(
+        err, BASE_E_UNAVAILABLE,
+        "cannot check that no ordinary table is named %s, because no majority of the "
+        "database's replicas responds; check the nodes, or use ringlet_cql(), which skips this "
+        "check",
+        name);
 }
 
 /* Attaching. */

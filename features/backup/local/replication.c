@@ -62,6 +62,14 @@ int backup_replication_get_default(const struct backup_topology *topology, struc
     }
 
     items[0] = (struct model_option){CLASS_KEY, BASE_SLICE_LIT("NetworkTopologyStrategy")};
+
+    /* A client's data centre is missing from the topology if all its members are leaving. */
+    struct cql_datacenter leaving = {.name = topology->local_dc, .members = 1};
+    struct cql_datacenter *local = backup_topology_find(topology, topology->local_dc);
+    const struct backup_topology only_local = {.dcs = local ? local : &leaving, .dc_count = 1};
+    if (topology->local_dc.len)
+        topology = &only_local;
+
     for (size_t i = 0; i < topology->dc_count; i++) {
         const struct cql_datacenter *dc = &topology->dcs[i];
         const unsigned factor = dc->members < DEFAULT_FACTOR ? dc->members : DEFAULT_FACTOR;

@@ -11,6 +11,7 @@
 struct backup_topology {
     struct cql_datacenter *dcs;
     size_t dc_count;
+    struct base_slice local_dc; /* the client's data centre, or empty if there is no client */
 };
 
 struct node_session;
@@ -27,8 +28,8 @@ struct cql_datacenter *backup_topology_find(const struct backup_topology *topolo
 /* Returns the number of members, which is 1 for a standalone store. */
 unsigned backup_topology_count_members(const struct backup_topology *topology);
 
-/* Sets *out to options in `arena` that give each data centre one replica for each member, up to
- * three. Returns OK or NOMEM. */
+/* Sets *out to options in `arena` that give the client's data centre one replica for each member,
+ * up to three. Without a client, they do so for every data centre. Returns OK or NOMEM. */
 BASE_MUST int backup_replication_get_default(const struct backup_topology *topology,
                                              struct base_arena *arena, struct model_options *out);
 /* Returns true if no user has chosen the replication of `keyspace`, whose store or cluster has

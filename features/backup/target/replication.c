@@ -53,7 +53,9 @@ int backupi_fit_replication(const struct model_options *from,
         (struct model_option){CLASS_KEY, is_simple ? BASE_SLICE_LIT("SimpleStrategy") : class};
     for (size_t i = 0; i < topology->dc_count; i++) {
         const struct cql_datacenter *dc = &topology->dcs[i];
-        unsigned factor = has_all_dcs || is_simple ? 0 : factor_max;
+        const bool is_remote =
+            topology->local_dc.len && !base_slice_equal(dc->name, topology->local_dc);
+        unsigned factor = has_all_dcs || is_simple || is_remote ? 0 : factor_max;
         for (size_t k = 0; has_all_dcs && k < from->count; k++)
             if (base_slice_equal(from->items[k].key, dc->name))
                 factor = parse_factor(from->items[k].value);
