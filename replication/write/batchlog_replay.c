@@ -131,6 +131,7 @@ static void replay_mutations(struct repl_store_op *store_op)
         return;
     }
 
+    repli_custody_announce_replay(repl, op->entry->id);
     base_buf_fini(&op->value);
     op->write.spec.mutations = base_buf_view(&op->mutations);
     op->write.spec.mutation_count = count;
@@ -159,7 +160,6 @@ static void start_replay(struct repl *repl, struct repli_batchlog_entry *entry)
         return;
     }
     base_trace(repl->ports.log, "batchlog: replaying an overdue batch");
-    repli_custody_announce_replay(repl, entry->id);
     repli_batchlog_cancel_replay(repl->batchlog, entry);
     repl->batchlog->replays++;
     entry->busy = true;

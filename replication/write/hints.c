@@ -338,7 +338,7 @@ static void forwarded_end(struct repl *repl, struct repli_forwarded_hint *hint, 
     }
     repl->stats.hints_created += rc == BASE_OK;
     repl->stats.hints_failed += rc != BASE_OK;
-    if (rc != BASE_OK)
+    if (rc != BASE_OK && rc != BASE_E_NOTFOUND) /* which means that its tables were dropped */
         repli_lag_note_missed(repl, spec.host_id);
     forwarded_free(hint);
     if (spec.done)

@@ -422,6 +422,35 @@ TEST(client_reports_a_write_without_a_hint)
     wt_end();
 }
 
+/* The table is dropped while the client waits for dc2, with a plain write or a logged batch. */
+TEST_LOOP(dropped_table_is_not_missed, 0, 2)
+{
+    struct wt_write t;
+    begin(NULL);
+    cut_from_dc2(CLIENT);
+    w.options.lost_verb = REPL_VERB_CUSTODY;
+    struct model_change drop = {.kind = MODEL_CHANGE_TABLE_DROP,
+                                .keyspace = wt_table->keyspace,
+                                .name = wt_table->name,
+                                .table_id = wt_table->id};
+
+    wt_write_init(&t, BASE_CL_LOCAL_QUORUM);
+    t.write.spec.logged = _i;
+    wt_add(&t, CLIENT, 1, 1, value, 0);
+    wt_add(&t, CLIENT, 2, 1, value, 0);
+    wt_begin(&t, CLIENT);
+    cluster_run(&w, 20 * CLUSTER_MS);
+    w.options.lost_verb = 0;
+    wt_change(0, &drop);
+    (void)wt_finish(&t);
+    wt_write_fini(&t);
+
+    cluster_run(&w, 20 * CLUSTER_S);
+    ck_assert_uint_eq(get_lag("dc2").missed_s, 0);
+    ck_assert_uint_eq(get_lag("dc2").behind_s, 0);
+    wt_end();
+}
+
 static void disable_auto_repair(struct cluster_options *o)
 {
     o->config.repair_interval_ns = 0;
