@@ -8,7 +8,6 @@
 #include "features/auth/auth.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/config/location.h"
 #include "node/core/parts.h"
 
 enum { RESPONSE_SIZE_MAX = 64 << 20 };

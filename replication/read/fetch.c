@@ -33,6 +33,7 @@
  *  4. fetch_step() loops instead of recursing. A synchronous response from the local replica is
  *     handled in the next iteration. */
 #include "base/log.h"
+#include "model/schema/database.h"
 #include "model/schema/tombstone_gc.h"
 #include "model/type/key.h"
 #include "replication/core/reservations.h"
@@ -920,9 +921,11 @@ static void begin_digest_read(struct repli_fetch *f)
     if (has_spare || f->is_splittable)
         after = repli_get_speculation_delay_ns(f->repl, f->table->options.speculative_retry, left);
 
-    /* All requests of a role wait for its rights, and timeouts raise a percentile to seconds. A
-     * read that needs another data centre gets the time for a round trip. */
-    if (has_spare && base_slice_equal(f->table->keyspace, BASE_SLICE_LIT("system_auth"))) {
+    /* All requests of a role wait for its rights, and all those of a database for its head, but
+     * timeouts raise a percentile to seconds. A read that needs another data centre gets the time
+     * for a round trip. */
+    if (has_spare && (base_slice_equal(f->table->keyspace, BASE_SLICE_LIT("system_auth")) ||
+                      base_slice_equal(f->table->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))) {
         if (f->required && repli_is_remote(f->repl, &f->ring->members[f->members[f->required - 1]]))
             after = left / 4;
         else if (after > repli_slow_threshold_ns(left))

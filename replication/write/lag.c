@@ -3,7 +3,8 @@
  * none.
  *
  * Invariants:
- *  1. `behind_s` follows from the stored hints and batches, and is recomputed each second while there are any.
+ *  1. `behind_s` follows from the stored hints and batches, and is recomputed each second while
+ *     there are any.
  *  2. `missed_s` is saved in the catalog within a second, and is cleared only by a repair that
  *     began later and covered all ranges of the data centre. */
 #include "base/checksum.h"
