@@ -47,7 +47,7 @@ static int read_row(struct repl_store_op *store_op, struct model_source *source,
 
 /* Frees the replay. Deletes the entry if its mutations are durable or BATCH_DONE has arrived, and
  * otherwise schedules another replay. In a cluster of several data centres, the other members that
- * may have the entry are told to delete it too. */
+ * may have the entry get BATCH_DONE. */
 static void on_replay_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
     struct replay_op *op = BASE_CONTAINER(sync, struct replay_op, sync);

@@ -20,7 +20,10 @@
  *  7. Writes that have been answered do not keep new requests out by waiting for a silent replica.
  *     A replica that is only slow does hold its coordinators back.
  *  8. A coordinator-only node responds only once another node is responsible for the replicas in
- *     other data centres: a batchlog endpoint, a custodian (custody.c) or the holder of a hint. */
+ *     other data centres: a batchlog endpoint, a custodian (custody.c) or the holder of a hint.
+ *
+ * The file is one state machine: each callback releases a reference and may complete or free the
+ * op. Planning, outcomes and the custodian's side, which do not, have files of their own. */
 #include "base/consistency.h"
 #include "base/log.h"
 #include "replication/core/advice.h"

@@ -203,11 +203,10 @@ void repli_lag_inherit(struct repl *repl)
 
         /* A member that is gone hands over no hints, and may have had some without a report. */
         const struct repl_lag *lags = repli_gossip_get_progress(repl, m->host_id)->lags;
-        const bool is_unknown = m->gone && !repli_gossip_get(repl, m->host_id).generation;
         for (const struct ring_member *target = members; target < end; target++) {
-            bool is_owed = is_unknown;
+            bool is_owed = m->gone;
             for (const struct repl_lag *lag = lags; lag < lags + REPL_LAGS_MAX; lag++)
-                is_owed |= covers(lag, hash_dc(target->dc)) && (m->gone || lag->missed_s);
+                is_owed |= covers(lag, hash_dc(target->dc)) && lag->missed_s;
             if (is_owed && !base_slice_equal(target->dc, m->dc))
                 repli_lag_note_missed(repl, target->host_id);
         }

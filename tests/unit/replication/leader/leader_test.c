@@ -1,6 +1,7 @@
 /* Tests the leader of a replicated database with scripted requests (model/database/messages.h).
  * Each message takes exactly DELAY_NS, and disks take no time. `cluster_sim --scene database` has
- * the real clients and random faults. */
+ * the real clients and random faults. The file is not split, because its cases are independent, and
+ * all share one scripted client. */
 #include "base/consistency.h"
 #include "model/row/condition.h"
 #include "model/row/mutation.h"

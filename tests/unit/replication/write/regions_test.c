@@ -456,8 +456,9 @@ static void disable_auto_repair(struct cluster_options *o)
     o->config.repair_interval_ns = 0;
 }
 
-/* With six members no range moves, so the removal takes a single epoch. */
-TEST_LOOP(removed_member_takes_hints_along, 0, 2)
+/* With six members no range moves, so the removal takes a single epoch. In the last case, the
+ * member stops before it has reported any lag. */
+TEST_LOOP(removed_member_takes_hints_along, 0, 3)
 {
     const unsigned count = _i ? 8 : 6;
     wt_init(&(struct wt_options){.nodes = count, .dcs = 2, .rf = 3, .tune = disable_auto_repair});
@@ -467,7 +468,7 @@ TEST_LOOP(removed_member_takes_hints_along, 0, 2)
     for (size_t remote = 1; remote < count; remote += 2)
         block(0, remote);
     ck_assert_int_eq(wt_put(0, 1, 1, "x", BASE_CL_LOCAL_QUORUM), BASE_OK);
-    cluster_run(&w, 30 * CLUSTER_S);
+    cluster_run(&w, _i < 2 ? 30 * CLUSTER_S : CLUSTER_MS);
     cluster_node_kill(&w.nodes[0], false);
     cluster_run(&w, 30 * CLUSTER_S);
     ck_assert_uint_eq(get_lag("dc2").missed_s, 0);
