@@ -12,7 +12,7 @@
  *  4. A rejected request (INVALID, STALE, UNAVAILABLE, BUSY, OVERLOADED, CLOSED) sends nothing and
  *     stores no hints.
  *  5. A write that was planned before an ownership change is replanned as a new op with the same
- *     mutations. The old op stores no hints and sends no response.
+ *     mutations. The old op sends no response, and stores its hints only if the new op is refused.
  *  6. A logged batch is not sent to the replicas until its batchlog endpoints have it. If the
  *     replicas are the endpoints, no hint is stored until one of them has it, because a hint does
  *     not carry the batchlog entry. The endpoints are notified to delete the entry only when the
@@ -97,7 +97,8 @@ static void op_free(struct repl *repl, struct repli_write_op *op)
     repli_timer_disarm(repl, &op->timer);
     if (op->batch)
         repli_batch_cancel(repl, op->batch);
-    repli_release_admission(repl, op->admitted);
+    if (op->admitted)
+        repli_release_admission(repl, op->admitted);
     LIST_REMOVE(op, link);
     for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         base_shared_release(unit->bytes);
@@ -847,10 +848,11 @@ static bool start_write(struct repl *repl, struct repl_write *write, enum origin
         op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
         op->is_committed = origin == ORIGIN_COMMITTED;
         op->is_synced = (origin == ORIGIN_CLIENT || op->is_counter_leader) && write->spec.is_synced;
-        op->has_twin = op->is_committed && write->has_twin;
         op->deferred_us = deferred_us;
         op->sync = sync;
         op->is_replanned = deadline_ns > 0;
+        /* If this write was delayed, so was its twin, which may end without sending anything. */
+        op->has_twin = op->is_committed && write->has_twin && !op->is_replanned;
         if (deadline_ns)
             op->deadline_ns = deadline_ns;
         rc = repli_write_plan(repl, op, &write->outcome);
@@ -927,7 +929,9 @@ void repli_write_replicate_counter(struct repl *repl, struct repl_write *write)
     start_write(repl, write, ORIGIN_COUNTER_LEADER, 0, 0, NULL);
 }
 
-/* Restarts the write in the current epoch. Replicas that already have it apply it again. */
+/* Restarts the write in the current epoch. Replicas that already have it apply it again. If the
+ * restart is refused, the old op stores hints for the other replicas, as it does after a
+ * timeout. */
 static void op_replan(struct repl *repl, struct repli_write_op *op)
 {
     struct repl_write *write = op->write;
@@ -940,12 +944,18 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
                                : op->is_committed      ? ORIGIN_COMMITTED
                                                        : ORIGIN_CLIENT;
     op->write = NULL;
-    op->dropped = true;
     repli_timer_disarm(repl, &op->timer);
     repl->client_requests -= !op->deliver_or_hint;
-    if (op->pending == 0)
-        op_free(repl, op);
-    start_write(repl, write, origin, deadline_ns, deferred_us, sync);
+
+    /* An idle op must not keep its own replacement from being admitted. */
+    if (op->pending == 0) {
+        repli_release_admission(repl, op->admitted);
+        op->admitted = 0;
+    }
+
+    op->pending++;
+    op->dropped = start_write(repl, write, origin, deadline_ns, deferred_us, sync);
+    op_release(repl, op);
 }
 
 /* Replans the outdated ops for which a newer epoch has arrived, and the delayed ops once writes are

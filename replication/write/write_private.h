@@ -146,7 +146,7 @@ struct repli_write_op {
     uint64_t started_ns, deadline_ns, epoch;
     int64_t deferred_us;     /* argument of repli_write_deliver_or_hint(); 0 for any other write */
     struct repli_sync *sync; /* the caller's barrier, or NULL */
-    size_t admitted;         /* admission cost, which is released when the op is freed */
+    size_t admitted;         /* admission cost that the op still holds, in bytes */
     struct repli_write_unit *units, **units_end;
     /* `unmet` counts the units that have not met the consistency level. `partition_count` is 1, or
      * 2 for any larger number of partitions. */
@@ -161,7 +161,7 @@ struct repli_write_op {
     bool deliver_or_hint;
     bool is_counter_leader; /* counter write that the local replica has already applied */
     bool is_committed;      /* started by repli_write_start_committed() */
-    bool has_twin;          /* repl_write.has_twin */
+    bool has_twin;          /* repl_write.has_twin, unless the op is replanned */
     bool is_in_custody;     /* started by repli_write_to_remote() */
     bool is_synced;         /* model_write.is_synced */
     bool is_local;          /* this node is the only replica of all mutations */

@@ -7,8 +7,10 @@
 #include "model/schema/change.h"
 #include "replication/core/core.h"
 #include "replication/core/verbs.h"
+#include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/hints_private.h"
+#include "replication/write/write.h"
 #include "ring/members.h"
 
 /* The even members are in dc1, as is the client. The odd ones are in dc2. */
@@ -340,6 +342,110 @@ TEST_LOOP(batch_is_replayed_once, 0, 2)
                       1);
     for (size_t i = 0; i < MEMBERS; i++)
         ck_assert_uint_eq(wt_stats(i)->batches_kept, 0);
+    wt_end();
+}
+
+TEST_GROUP(.name = "replanning");
+
+/* Changes the replicas of another keyspace, so that the writes in transit are rejected. */
+static void outdate_writes(void)
+{
+    struct model_option options[] = {
+        {BASE_SLICE_LIT("class"), BASE_SLICE_LIT("NetworkTopologyStrategy")},
+        {BASE_SLICE_LIT("dc1"), BASE_SLICE_LIT("1")}};
+    struct model_keyspace other = {.name = BASE_SLICE_LIT("other"),
+                                   .replication = {options, BASE_COUNT(options)}};
+    struct model_change change = {
+        .kind = MODEL_CHANGE_KEYSPACE_CREATE, .keyspace = other.name, .keyspace_new = &other};
+    wt_change(1, &change);
+
+    options[1].value = BASE_SLICE_LIT("2");
+    change.kind = MODEL_CHANGE_KEYSPACE_ALTER;
+    wt_change(1, &change);
+}
+
+static void note_done(struct repl_write *write)
+{
+    BASE_CONTAINER(write, struct wt_write, write)->done++;
+}
+
+/* Has node 0 write partition 1 as it writes the mutations of a transaction that has committed. */
+static void begin_committed(struct wt_write *t, int consistency, bool has_twin)
+{
+    wt_write_init(t, consistency);
+    wt_add(t, 0, 1, 1, value, 0);
+    t->write.spec.mutations = base_buf_view(&t->mutations);
+    t->write.has_twin = has_twin;
+    t->write.done = note_done;
+
+    cluster_node_sync_clock(&w.nodes[0]);
+    repli_event_begin(w.nodes[0].repl);
+    ck_assert(repli_write_start_committed(w.nodes[0].repl, &t->write, NULL));
+    repli_event_end(w.nodes[0].repl);
+}
+
+enum { REQUESTS_MAX_BYTES = 1 << 20 };
+
+static void limit_requests(struct cluster_options *o)
+{
+    o->config.requests_max_bytes = REQUESTS_MAX_BYTES;
+    o->config.repair_interval_ns = 0;
+}
+
+/* dc1 has the write, dc2 rejects it as outdated, and the coordinator is then too busy to replan it.
+ * In the first case the client has been told of a commit, and Paxos sees nothing to recover. */
+TEST_LOOP(refused_replan_leaves_hints, 0, 2)
+{
+    struct wt_write t;
+    begin(limit_requests);
+    struct repl *repl = w.nodes[0].repl;
+    for (size_t remote = 1; remote < MEMBERS; remote += 2)
+        cluster_link(&w, 0, remote)->ns_per_byte = 200 * CLUSTER_MS / VALUE_LEN;
+
+    if (_i == 0) {
+        wt_init_if_not_exists(&t, 0, 1, value);
+        t.write.spec.consistency = BASE_CL_LOCAL_QUORUM;
+        t.write.spec.local_serial = true;
+        wt_begin(&t, 0);
+        ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    } else {
+        begin_committed(&t, BASE_CL_QUORUM, false);
+    }
+
+    /* The rejections arrive before the acceptors begin their recovery. */
+    outdate_writes();
+    repli_admit_unconditionally(repl, REQUESTS_MAX_BYTES);
+    cluster_run(&w, 600 * CLUSTER_MS);
+    repli_release_admission(repl, REQUESTS_MAX_BYTES);
+    ck_assert_uint_eq(count_copies(1), 3);
+
+    cluster_run(&w, 70 * CLUSTER_S);
+    ck_assert_uint_eq(repl_get_lag(repl, BASE_SLICE_LIT("dc2")).missed_s, 0);
+    ck_assert_uint_eq(count_copies(1), MEMBERS);
+    assert_nothing_in_flight();
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* A node that has just started delays both writes, and the twin may then be refused or time out
+ * before it has sent anything. */
+TEST(delayed_write_does_not_rely_on_its_twin)
+{
+    struct wt_write t;
+    begin(NULL);
+    cluster_node_kill(&w.nodes[0], false);
+    wt_start(0);
+    while (!repl_is_alive(w.nodes[0].repl, w.nodes[2].host_id) &&
+           !repl_is_alive(w.nodes[0].repl, w.nodes[4].host_id))
+        cluster_step(&w);
+    ck_assert(!repli_gossip_allows_writes(w.nodes[0].repl));
+
+    begin_committed(&t, BASE_CL_LOCAL_QUORUM, true);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    cluster_run(&w, 10 * CLUSTER_S);
+
+    ck_assert_uint_eq(count_copies(1), MEMBERS);
+    wt_write_fini(&t);
     wt_end();
 }
 
