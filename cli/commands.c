@@ -272,7 +272,9 @@ static const struct {
           "Runs SQLite statements, including joins and aggregates, on tables named "
           "KEYSPACE.TABLE. It reads them from -e, -f or standard input, and stops at the first "
           "error. `ringlet --json sql` prints one line of JSON per statement. Of the dot commands "
-          "of sqlite3, it has only .tables, which lists both kinds of table.\n"
+          "of sqlite3, it has only .tables, which lists both kinds of table. If standard error is "
+          "a terminal, a long statement shows how many rows of partitioned tables it has read and "
+          "written so far.\n"
           "LOCATION is " LOCATION_HELP
           " It can also be a database file (app.db), whose own tables and views are then available "
           "too. A URL that ends in /KEYSPACE opens the replicated database of that keyspace. "

@@ -172,6 +172,11 @@ void vtab_imply_keyspace(sqlite3 *db, const char *keyspace)
     vtabi_host_find(db)->implied_keyspace = keyspace;
 }
 
+struct vtab_row_counts *vtab_get_row_counts(sqlite3 *db)
+{
+    return &vtabi_host_find(db)->row_counts;
+}
+
 int vtab_confine(sqlite3 *db)
 {
     struct vtabi_host *host = vtabi_host_find(db);

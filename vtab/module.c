@@ -700,6 +700,7 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     if (rc == SQLITE_OK)
         rc = vtabi_update(vtab, argc, argv, rowid);
     table->write_usage.rows += rc == SQLITE_OK;
+    vtabi_count_rows(&table->host->row_counts.written, rc == SQLITE_OK);
     if (BASE_LIKELY(rc == SQLITE_OK))
         return rc;
     return vtabi_txn_note_result(table, rc);

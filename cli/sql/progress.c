@@ -6,12 +6,14 @@
 #include <unistd.h>
 
 #include "cli/sql/sql_private.h"
+#include "vtab/extension.h"
 
 static struct {
     pthread_mutex_t lock; /* protects the other fields and the progress line */
     pthread_cond_t ended;
     pthread_t thread;
-    struct cli_sql *sql; /* NULL if no statement is running */
+    struct cli_sql *sql;            /* NULL if no statement is running */
+    struct vtab_row_counts *counts; /* those of the connection of `sql` */
     bool shown;
 } progress = {.lock = PTHREAD_MUTEX_INITIALIZER, .ended = PTHREAD_COND_INITIALIZER};
 
@@ -20,6 +22,14 @@ static void erase_progress_line(void)
     if (progress.shown)
         fputs("\r\033[K", stderr);
     progress.shown = false;
+}
+
+/* Appends a count to the progress line, unless it is 0. Counts only grow, so each line covers the
+ * previous one. */
+static void print_count(unsigned long long rows, const char *action)
+{
+    if (rows)
+        fprintf(stderr, ", %llu row%s %s", rows, rows == 1 ? "" : "s", action);
 }
 
 static void *run_progress_thread(void *arg)
@@ -32,8 +42,10 @@ static void *run_progress_thread(void *arg)
 
     for (unsigned seconds = 0; progress.sql; seconds++) {
         if (seconds > 1) {
-            fprintf(stderr, "\r%u s, %llu rows", seconds,
-                    (unsigned long long)progress.sql->row_count);
+            fprintf(stderr, "\r%u s", seconds);
+            print_count(progress.counts->read, "read");
+            print_count(progress.counts->written, "written");
+            print_count(progress.sql->row_count, "returned");
             progress.shown = true;
         }
         next.tv_sec++;
@@ -51,6 +63,9 @@ void cli_sql_progress_begin(struct cli_sql *sql)
     sql->row_count = 0;
     if (!isatty(STDERR_FILENO))
         return;
+
+    progress.counts = vtab_get_row_counts(sql->db);
+    progress.counts->read = progress.counts->written = 0;
     progress.sql = sql;
     if (pthread_create(&progress.thread, NULL, run_progress_thread, NULL) != 0)
         progress.sql = NULL;

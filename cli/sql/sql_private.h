@@ -82,9 +82,10 @@ BASE_MUST int cli_sql_confine_connection(sqlite3 *db, struct base_err *err);
 /* Returns whether untrusted SQL may use a pragma. `argument` is NULL if it has none. */
 bool cli_sql_is_safe_pragma(const char *name, const char *argument);
 
-/* progress.c: if stderr is a terminal, shows the elapsed time and row count of a statement that has
- * run for two seconds. It uses its own thread because the calling thread may be blocked inside
- * SQLite. */
+/* progress.c: if stderr is a terminal, shows the progress of a statement that has run for two
+ * seconds: the elapsed time, the rows of partitioned tables that it has read and written, and the
+ * rows that it has returned. It uses its own thread because the calling thread may be blocked
+ * inside SQLite. */
 
 /* Resets `sql->row_count` and starts the progress thread if stderr is a terminal. */
 void cli_sql_progress_begin(struct cli_sql *sql);

@@ -6,10 +6,12 @@
 #define VTAB_CONNECTION_HOST_H
 
 #include <sqlite3ext.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #include "node/client.h"
 #include "node/serial/isolation.h"
+#include "vtab/extension.h"
 #include "vtab/sqlite/boundary.h"
 #include "vtab/sqlite/grouping.h"
 #include "vtab/sqlite/statement.h"
@@ -160,7 +162,16 @@ struct vtabi_host {
     struct vtabi_forecaster *forecaster;  /* what predicts the lookups of joins, or NULL */
     struct vtabi_write_cache writes;
     struct vtabi_grouping grouping; /* whether GROUP BY and DISTINCT can do without sorting */
+    struct vtab_row_counts row_counts;
 };
+
+/* Adds to one of a host's `row_counts`. It has a single writer, so no locked instruction is
+ * needed. */
+static inline void vtabi_count_rows(_Atomic uint64_t *count, uint64_t rows)
+{
+    atomic_store_explicit(count, atomic_load_explicit(count, memory_order_relaxed) + rows,
+                          memory_order_relaxed);
+}
 
 /* host.c: connections and links. */
 

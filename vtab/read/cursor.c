@@ -722,8 +722,11 @@ next_row(struct cursor *c, struct model_live_row *live, struct base_err *err)
         if (BASE_UNLIKELY(c->notes_values) && rc == BASE_OK)
             rc = vtabi_cursor_note_absences(c, part, live, err);
 
-        if (rc == BASE_OK && live->pkey.len)
-            c->usage.rows += c->row.vectors.count ? c->row.vectors.count : 1;
+        if (rc == BASE_OK && live->pkey.len) {
+            const uint64_t rows = c->row.vectors.count ? c->row.vectors.count : 1;
+            c->usage.rows += rows;
+            vtabi_count_rows(&c->link->host->row_counts.read, rows);
+        }
         if (rc != BASE_OK || (live->pkey.len && is_requested_row(c, part, live)))
             return rc;
         if (live->pkey.len)
