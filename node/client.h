@@ -349,6 +349,9 @@ void node_session_set_tracker(struct node_session *session, const struct node_tr
 BASE_MUST int node_insert_if_absent(struct node_session *session, const struct model_table *table,
                                     const struct model_write *spec, unsigned flags,
                                     struct base_err *err);
+/* Returns true if a buffered row that was inserted with NODE_INSERT_DEFERRABLE is found to exist,
+ * so that node_txn_apply() would return CONDITION. Writes nothing. Returns false after an error. */
+bool node_txn_has_duplicate(struct node_session *session);
 /* Starts an asynchronous write (see struct node_async_write). Returns INVALID if the node is not in
  * a cluster. write->done is called only if the result is OK. */
 BASE_MUST int node_write_start(struct node *node, struct node_async_write *write,

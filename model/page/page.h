@@ -93,12 +93,12 @@ struct model_page_writer {
     struct model_page_limits limits;
     struct model_purge purge;
     bool reversed;
-    size_t start;           /* offset of the page in `out` */
-    size_t free_bytes;      /* bytes that do not count towards the limit (page_write.c) */
-    bool spares_large_rows; /* set by model_page_write() */
-    bool ended;             /* a limit was reached; nothing more is accepted */
-    bool has_content;       /* the page is not empty */
-    bool static_counted;    /* the last partition was counted for its static row only */
+    size_t start;        /* offset of the page in `out` */
+    size_t free_bytes;   /* bytes that do not count towards the limit (page_write.c) */
+    bool is_only_page;   /* set by model_page_write() */
+    bool ended;          /* a limit was reached; nothing more is accepted */
+    bool has_content;    /* the page is not empty */
+    bool static_counted; /* the last partition was counted for its static row only */
     /* live rows in the page, and in the current partition including earlier pages */
     uint64_t rows, partition_rows;
     /* The partition that the previous page ended in, as passed to model_page_add(). It is borrowed
@@ -168,6 +168,12 @@ void model_page_abandon(struct model_page_writer *w);
 BASE_MUST int model_page_write(struct model_source *source, bool reversed, int64_t now_s,
                                int64_t gc_before_s, const struct model_page_limits *limits,
                                struct base_buf *out, struct base_err *err);
+/* Like model_page_write(), with the direction and the time of `cmd`, which has no filters. If that
+ * has `omits_values`, the cells of other columns lose their values but are all kept. The page may
+ * then be merged with others for the same reader, but must not be stored. */
+BASE_MUST int model_page_write_needed(struct model_source *source, const struct model_read *cmd,
+                                      int64_t gc_before_s, const struct model_page_limits *limits,
+                                      struct base_buf *out, struct base_err *err);
 /* These functions build a page of live rows without a writer. Append each partition (its static row
  * may be empty) followed by its rows, and finally the end record. They validate nothing, so pass
  * the result to model_page_check(). */

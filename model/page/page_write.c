@@ -178,7 +178,7 @@ static bool is_full(const struct model_page_writer *w)
     return w->has_content &&
            (w->rows >= w->limits.rows_max ||
             reaches_byte_limit(w, w->hashing ? w->nominal_size : w->out->len - w->start) ||
-            w->omitted_bytes >= MODEL_PAGE_OMITTED_BYTES_MAX);
+            (w->omitted_bytes >= MODEL_PAGE_OMITTED_BYTES_MAX && !w->is_only_page));
 }
 
 /* Returns whether the page may end at the last position (invariant 2). */
@@ -237,7 +237,8 @@ static int project_row(struct model_page_writer *w, struct base_slice *encoded)
     struct model_row row;
     if (!model_row_decode(*encoded, &row))
         return BASE_E_CORRUPT;
-    const bool is_uniform = (row.flags & ~MODEL_ROW_ORIGINALS) == MODEL_ROW_LIVENESS;
+    const bool is_uniform =
+        !w->is_only_page && (row.flags & ~MODEL_ROW_ORIGINALS) == MODEL_ROW_LIVENESS;
     struct projection projection = {w->columns, w->columns + w->column_count,
                                     is_uniform ? MODEL_CELL_FATE_DROP : MODEL_CELL_FATE_EMPTY};
     BASE_TRY(model_row_project(&row, choose_fate, &projection, &w->projected));
@@ -394,7 +395,7 @@ static int add_item(struct model_page_writer *w, struct partition *partition,
     if (!partition->written)
         put_partition(w, partition);
     put_item(w, tag, item, row);
-    w->free_bytes += w->spares_large_rows && row.len >= LARGE_ROW_BYTES ? row.len : 0;
+    w->free_bytes += w->is_only_page && row.len >= LARGE_ROW_BYTES ? row.len : 0;
     return BASE_OK;
 }
 
@@ -972,9 +973,19 @@ int model_page_write(struct model_source *source, bool reversed, int64_t now_s, 
                      const struct model_page_limits *limits, struct base_buf *out,
                      struct base_err *err)
 {
+    const struct model_read cmd = {.reversed = reversed, .now_s = now_s};
+    return model_page_write_needed(source, &cmd, gc_before_s, limits, out, err);
+}
+
+int model_page_write_needed(struct model_source *source, const struct model_read *cmd,
+                            int64_t gc_before_s, const struct model_page_limits *limits,
+                            struct base_buf *out, struct base_err *err)
+{
     struct model_page_writer w;
-    model_page_begin(&w, reversed, now_s, gc_before_s, limits, out);
-    w.spares_large_rows = true;
+    model_page_begin(&w, cmd->reversed, cmd->now_s, gc_before_s, limits, out);
+    if (cmd->omits_values && cmd->columns)
+        model_page_project(&w, cmd->columns, cmd->column_count);
+    w.is_only_page = true;
     int rc = model_page_add(&w, source, (struct base_slice){0}, 0, err);
     if (rc == BASE_OK)
         rc = model_page_finish(&w, NULL, err);

@@ -16,6 +16,7 @@
 #include "node/backend/remote_txn.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/session/write_checks.h"
 
 /* These sizes are those of backend_cluster.c. */
 enum {
@@ -24,6 +25,8 @@ enum {
     SMALL_PAGE_BYTES = 64 << 10,
     LARGE_READS_MAX = 16
 };
+
+enum { FRAME_HEAD_LEN_MAX = 128 }; /* what the native protocol adds to the body of a request */
 
 static int report_malformed(struct base_err *err)
 {
@@ -397,6 +400,13 @@ static int send_transaction(struct node_session *session, const struct nodei_txn
         .coordinator = request->hold ? session->backend.holding_coordinator : 0,
         .response = response};
     const uint64_t began_ns = base_clock_mono(session->node->clock).ns;
+
+    /* The node would close the connection on a larger frame, and leave the outcome unknown. */
+    size_t len = FRAME_HEAD_LEN_MAX;
+    for (size_t i = 0; i < call.part_count; i++)
+        len += call.parts[i].len;
+    if (session->checks.cluster_size_max && len > session->checks.cluster_size_max)
+        return nodei_report_cluster_size_exceeded(session->checks.cluster_size_max, err);
 
     /* BUSY means that nothing was proposed, so a longer wait can continue with another request. */
     int rc;

@@ -38,7 +38,8 @@ static int put_reads(const struct model_transaction *t, struct base_buf *out, st
             .limits = {.rows_max = filtered ? UINT64_MAX : cmd->row_limit,
                        .partition_rows_max = filtered ? UINT64_MAX : cmd->partition_row_limit,
                        .bytes_max = PAGE_BYTES,
-                       .count_static_only = model_page_counts_static_only(cmd)}};
+                       .count_static_only = model_page_counts_static_only(cmd)},
+            .is_projected = cmd->omits_values};
         base_buf_reset(&one);
         rc = model_command_encode(&command, &one);
         if (rc == BASE_OK)

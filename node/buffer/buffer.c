@@ -77,7 +77,7 @@ static void clear_buffer(struct node_session *session, size_t keep_bytes)
     if (txn->overlay)
         lsm_overlay_release(txn->overlay);
     txn->overlay = NULL;
-    txn->overlay_upto = 0;
+    txn->overlay_upto = txn->settled_len = 0;
     release_first_write(txn);
     txn->given_count = 0;
     txn->tally = (struct node_write_totals){0};
@@ -198,6 +198,11 @@ int nodei_txn_append_write(struct node_session *session, const struct node_write
     txn->durable = txn->durable || write->durable;
     if (BASE_UNLIKELY(txn->written_index != NULL))
         nodei_written_index_add(session, spec->mutations);
+
+    /* A change feed lists each mutation of a blind write. One of several may concern any table. */
+    const bool is_listed = write->table->options.cdc || spec->mutation_count > 1;
+    if (write->is_timestamp_given || counts || (is_listed && !txn->tally.checked_count))
+        txn->settled_len = nodei_txn_get_buffer(txn).len;
     return BASE_OK;
 }
 
@@ -291,6 +296,8 @@ void node_txn_rollback_to(struct node_session *session, int level)
     nodei_truncate_written_tokens(session, mark->len);
     txn->buf.len = mark->len;
     txn->count = mark->count;
+    if (txn->settled_len > mark->len)
+        txn->settled_len = mark->len;
     if (mark->count < txn->spilled_count) {
         nodei_spill_rollback(session, mark->count);
         nodei_written_index_discard(session);
@@ -335,6 +342,56 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
 
     mark_overlay(txn, &next_mark);
     return BASE_OK;
+}
+
+/* Appends the mutations of `spec` to `out` as one for each partition, and sets *count. */
+static int merge_by_partition(const struct model_write *spec, struct base_buf *out, size_t *count)
+{
+    struct base_arena arena, scratch;
+    struct model_mutation *all;
+    base_arena_init(&arena);
+    base_arena_init(&scratch);
+
+    int rc = node_sort_mutations(spec, &arena, &all);
+    for (size_t at = 0; rc == BASE_OK && at < spec->mutation_count; ++*count) {
+        base_arena_reset(&scratch);
+        rc = node_merge_partition(all, spec->mutation_count, &at, out, &scratch);
+    }
+
+    base_arena_fini(&scratch);
+    base_arena_fini(&arena);
+    return rc;
+}
+
+void nodei_txn_merge_writes(struct node_session *session, size_t len_min)
+{
+    struct nodei_txn *txn = &session->txn;
+    size_t start = txn->settled_len;
+    if (txn->savepoint_count && txn->savepoints[txn->savepoint_count - 1].len > start)
+        start = txn->savepoints[txn->savepoint_count - 1].len; /* invariant 1 */
+    if (txn->first || txn->spill || txn->buf.len < start + len_min)
+        return;
+    if (txn->overlay_upto > start && update_overlay(txn, NULL) != BASE_OK) /* invariant 2 */
+        return;
+
+    struct model_write spec = {.mutations = {txn->buf.data + start, txn->buf.len - start}};
+    struct base_reader in = base_reader(spec.mutations);
+    for (struct model_mutation m; base_reader_left(&in) && model_mutation_decode(&in, &m);)
+        spec.mutation_count++;
+
+    struct base_buf merged;
+    size_t count = 0;
+    base_buf_init(&merged, SIZE_MAX / 2);
+    if (merge_by_partition(&spec, &merged, &count) == BASE_OK && merged.len <= spec.mutations.len) {
+        memcpy(txn->buf.data + start, merged.data, merged.len);
+        txn->tally.len = txn->tally.len == txn->buf.len ? start + merged.len : 0;
+        txn->buf.len = start + merged.len;
+        txn->count -= spec.mutation_count - count;
+        txn->overlay_upto = txn->overlay_upto > start ? txn->buf.len : txn->overlay_upto;
+        nodei_truncate_written_tokens(session, start);
+    }
+    txn->settled_len = txn->buf.len;
+    base_buf_fini(&merged);
 }
 
 static int open_writes(struct nodei_txn *txn, const struct model_read *cmd,

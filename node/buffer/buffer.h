@@ -14,6 +14,12 @@ BASE_MUST int nodei_txn_append_write(struct node_session *session,
 void nodei_txn_discard_writes(struct node_session *session);
 /* Moves the buffer to txn.spill, which must exist. A failure changes nothing. */
 BASE_MUST int nodei_txn_move_to_spill(struct node_session *session, struct base_err *err);
+/* Merges the latest mutations of the buffer into one for each partition, if they have at least
+ * `len_min` (> 0) bytes. The cells keep their timestamps, so a cluster stores the same data. The
+ * mutations before the last savepoint, or up to one that is a counter update, keeps a given
+ * timestamp or is a blind write for a change feed, stay as they are. It changes no mutation if
+ * memory is exhausted. */
+void nodei_txn_merge_writes(struct node_session *session, size_t len_min);
 /* Returns the mutations of the transaction that are in memory. */
 struct base_slice nodei_txn_get_buffer(const struct nodei_txn *txn);
 

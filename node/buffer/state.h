@@ -37,6 +37,7 @@ struct nodei_txn {
     bool durable;        /* a written keyspace has durable_writes */
     struct base_buf buf; /* encoded mutations, in order */
     size_t count;        /* number of mutations, including those in `spill` */
+    size_t settled_len;  /* nodei_txn_merge_writes() leaves this many bytes of `buf` as they are */
     /* The first `spilled_count` mutations, which have moved from `buf` to temporary files
      * (node/buffer/spill.c). NULL if there are none. */
     struct lsm_spill *spill;

@@ -1,12 +1,16 @@
 /* The checked protocol of a Ringlet cluster. The session records what it reads (read_record.h), and
  * the commit checks the record of the partitions that it writes (checked_commit.c). The policy of a
  * transactional table also checks the partitions that are only read (read_validation.c). */
+#include "node/buffer/buffer.h"
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
 #include "node/session/read.h"
 #include "node/session/session.h"
 #include "node/session/sql_writes.h"
+
+#define MERGE_BYTES ((size_t)512 << 10) /* of new writes, which are then merged by partition */
+#define CHUNK_READ_BYTES ((size_t)8 << 20)
 
 /* Opens a read, and records its rows if a write may depend on them. */
 static int open_recorded(struct node_read *read, struct base_err *err)
@@ -51,6 +55,15 @@ static int open_read(struct node_read *read, struct base_err *err)
     return BASE_OK;
 }
 
+/* Returns true if the buffer has all that unlogged mode checks at once. The replicas must send the
+ * checked rows to the coordinator, so their size counts too. */
+static bool is_chunk_full(const struct node_session *session)
+{
+    const struct node_write_totals *tally = &session->txn.tally;
+    return tally->partition_count >= NODEI_CHUNK_PARTITIONS ||
+           tally->checked_count * nodei_get_longest_row_read(session) >= CHUNK_READ_BYTES;
+}
+
 /* Adds a write to a transaction that ends with a checked commit. If it has a `target`, that row
  * must be absent, now and at the commit. */
 static int write_checked(struct node_session *session, struct node_write_request *write,
@@ -61,12 +74,11 @@ static int write_checked(struct node_session *session, struct node_write_request
 
     /* From now on the partitions are limited, so the earlier writes must be counted too. */
     struct node_write_totals *tally = &session->txn.tally;
-    if (!tally->is_checked)
+    if (!tally->checked_count++)
         tally->len = 0;
-    tally->is_checked = true;
     BASE_TRY(nodei_write(session, write, err));
 
-    if (session->txn.count >= NODEI_CHECKED_CHUNK && node_session_is_batch_unlogged(session))
+    if (node_session_is_batch_unlogged(session) && is_chunk_full(session))
         return node_txn_apply(session, err);
     return BASE_OK;
 }
@@ -98,6 +110,12 @@ static int insert(struct node_session *session, struct node_write_request *write
         (flags & NODE_INSERT_AFTER_BEGIN && write->table->options.transactional))
         return nodei_insert_unless_found(session, write, target, 0, err);
 
+    if (flags & NODE_INSERT_DEFERRABLE && target->row.lo.len) {
+        BASE_TRY(nodei_assume_absent(session, write->table->id, target->mutation.pkey,
+                                     target->row.lo, err));
+        return write_checked(session, write, NULL, err);
+    }
+
     BASE_TRY(nodei_try_insert_alone(session, write, target, flags, err));
     if (target->is_written)
         return BASE_OK;
@@ -108,6 +126,10 @@ int nodei_prepare_checked_write(struct node_session *session,
                                 const struct node_write_request *write, bool *is_validated,
                                 struct base_err *err)
 {
+    /* The steps shrink as the buffer fills, so that nearly all of it holds merged writes. */
+    const size_t room = session->txn.buf.len_max - session->txn.buf.len;
+    nodei_txn_merge_writes(session, room < MERGE_BYTES ? room + 1 : MERGE_BYTES);
+
     BASE_TRY(nodei_prepare_transactional_access(session, write->table, NULL, is_validated, err));
     return nodei_follow_trails(session, write->table->id, err);
 }

@@ -15,11 +15,13 @@
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
+#include "node/buffer/buffer.h"
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
 #include "node/session/protocol.h"
 #include "node/session/session.h"
+#include "node/session/sql_writes.h"
 
 /* One range of an observation. */
 struct span {
@@ -47,6 +49,8 @@ struct commit {
     struct base_arena arena;
     struct written *all; /* sorted */
     size_t count;
+    bool only_checks;    /* nothing is to be written */
+    bool separates_rows; /* neighbouring rows are not read as one range */
     /* The chunk that is being committed: */
     struct written *begin, *end;
     struct base_buf mutations;
@@ -159,15 +163,21 @@ static int plan_read(struct commit *c, struct written *w, struct base_err *err)
     if (!ranges || !w->spans)
         return base_err_no_memory(err, NULL);
 
-    w->span_count = 0;
+    /* The list begins with the latest observation, so a scan's rows need no sorting. */
+    struct span *span = w->spans + (w->span_count = count);
+    bool is_sorted = true;
     for (struct nodei_observation *o = w->observations; o; o = o->next)
-        for (size_t i = 0; i < o->slices.count; i++)
-            w->spans[w->span_count++] = (struct span){o->slices.ranges[i], o, NULL};
-    qsort(w->spans, count, sizeof *w->spans, model_compare_ranges);
+        for (size_t i = o->slices.count; i-- > 0;) {
+            *--span = (struct span){o->slices.ranges[i], o, NULL};
+            is_sorted &= span + 1 == w->spans + count || model_compare_ranges(span, span + 1) <= 0;
+        }
+    if (!is_sorted)
+        qsort(w->spans, count, sizeof *w->spans, model_compare_ranges);
 
     for (size_t i = 0; i < count; i++) {
         const struct model_range range = w->spans[i].range;
-        if (!n || !reaches(ranges[n - 1].hi, range.lo))
+        const bool is_joined = w->spans[i].of->has_neighbours && !c->separates_rows;
+        if (!n || !(is_joined || reaches(ranges[n - 1].hi, range.lo)))
             ranges[n++] = range;
         else if (ranges[n - 1].hi.len &&
                  (!range.hi.len || base_slice_compare(range.hi, ranges[n - 1].hi) > 0))
@@ -240,12 +250,15 @@ static int decide(struct model_transaction *t, struct base_err *err)
     for (struct written *w = c->begin; w < c->end; w++) {
         if (w->observations)
             BASE_TRY(digest_rows(w, read++->rows, err));
-        if ((c->changed = find_changed(w->observations) ? w : NULL) != NULL)
-            return report_conflict(err);
+
+        const struct nodei_observation *changed = find_changed(w->observations);
+        c->changed = changed ? w : NULL;
+        if (changed)
+            return changed->is_assumed ? nodei_report_existing_row(err) : report_conflict(err);
     }
 
     t->mutations = base_buf_view(&c->mutations);
-    t->mutation_count = (size_t)(c->end - c->begin);
+    t->mutation_count = c->only_checks ? 0 : (size_t)(c->end - c->begin);
     return BASE_OK;
 }
 
@@ -255,6 +268,8 @@ static int read_changed(struct commit *c, int consistency)
     struct node_session *session = c->session;
     struct node_stream stream = {0};
     struct model_read cmd = c->changed->cmd;
+    cmd.columns = NULL;
+    cmd.omits_values = false;
 
     int rc =
         session->node->backend->read(session, c->changed->table, &cmd, consistency, &stream, NULL);
@@ -340,7 +355,9 @@ static int run_transaction(struct commit *c, struct base_err *err)
             continue;
         BASE_ASSERT(!w->has_given_timestamp); /* invariant 2 */
         BASE_TRY(plan_read(c, w, err));
-        nodei_widen_to_held(c->session, &w->cmd);
+        if (!nodei_widen_to_held(c->session, &w->cmd) &&
+            nodei_project_observed(w->observations, w->table, &c->arena, &w->cmd) != BASE_OK)
+            return base_err_no_memory(err, NULL);
         t.reads[t.read_count++] = (struct model_transaction_read){w->table, .cmd = &w->cmd};
     }
     t.partition_count = model_transaction_sort_partitions(partitions, count);
@@ -353,6 +370,13 @@ static int run_transaction(struct commit *c, struct base_err *err)
 static int commit_chunk(struct commit *c, struct base_err *err)
 {
     int rc = run_transaction(c, err);
+
+    /* Tombstones or new rows may lie between two neighbours. */
+    if (rc == BASE_E_LIMIT && !c->separates_rows) {
+        c->separates_rows = true;
+        base_err_clear(err);
+        rc = run_transaction(c, err);
+    }
 
     /* A range may be too large for a Paxos promise. Unlogged mode then checks only single rows. */
     if (rc == BASE_E_LIMIT && !c->session->checked.validated && remove_ranges(c)) {
@@ -396,7 +420,7 @@ static int commit_partitions(struct commit *c, struct base_err *err)
         BASE_TRY(nodei_check_node_present(session, err));
 
     const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->spec->logged
-                             ? NODEI_CHECKED_CHUNK
+                             ? NODEI_CHUNK_PARTITIONS
                              : c->count;
     if (chunk > MODEL_TRANSACTION_PARTITIONS_MAX)
         return nodei_report_too_many_partitions(session, false, err);
@@ -414,21 +438,43 @@ static int commit_partitions(struct commit *c, struct base_err *err)
     return rc;
 }
 
-int nodei_commit_checked(struct node_session *session, const struct node_write_request *write,
-                         struct base_err *err)
+static int run_commit(struct node_session *session, const struct node_write_request *write,
+                      bool only_checks, struct base_err *err)
 {
-    struct commit c = {.session = session, .write = write, .schema = node_schema(session->node)};
+    struct commit c = {session, write, node_schema(session->node), .only_checks = only_checks};
     base_arena_init(&c.arena);
     base_buf_init(&c.mutations, SIZE_MAX / 2);
 
     if (session->checked.record)
         nodei_complete_record(session);
     int rc = list_partitions(&c, err);
+    c.begin = c.all;
+    c.end = c.all + c.count;
     if (rc == BASE_OK)
-        rc = commit_partitions(&c, err);
+        rc = only_checks ? run_transaction(&c, err) : commit_partitions(&c, err);
 
     base_buf_fini(&c.mutations);
     base_arena_fini(&c.arena);
     model_schema_release(c.schema);
     return rc;
+}
+
+int nodei_commit_checked(struct node_session *session, const struct node_write_request *write,
+                         struct base_err *err)
+{
+    return run_commit(session, write, false, err);
+}
+
+bool node_txn_has_duplicate(struct node_session *session)
+{
+    const struct nodei_txn *txn = &session->txn;
+    const struct model_write spec = {.mutations = nodei_txn_get_buffer(txn),
+                                     .mutation_count = txn->count,
+                                     .consistency = txn->consistency,
+                                     .local_serial = txn->is_local_serial};
+    const struct node_write_request write = {.spec = &spec};
+    struct base_err err = {0};
+
+    return session->checked.record && txn->count && !txn->spill &&
+           run_commit(session, &write, true, &err) == BASE_E_CONDITION;
 }

@@ -2,7 +2,8 @@
  *
  * The first read of a statement gets its rows with the promise if it names them, so the usual
  * statement takes two round trips. Any other read could be large or end early. It only takes the
- * promise, and is then a plain read. Each new promise renews the earlier ones. */
+ * promise, and is then a plain read. Each new promise renews the earlier ones. The reads of a group
+ * take theirs in one request, before any of them starts. */
 #include "node/checked/held_reads.h"
 
 #include "base/consistency.h"
@@ -21,6 +22,9 @@ struct nodei_held {
     /* One read for each partition. Only the first may have slices. */
     struct model_read cmds[HELD_MAX];
     size_t count;
+    bool is_due;     /* the open group has added reads whose promises have not been requested */
+    int consistency; /* of the latest read */
+    struct base_err failure; /* BUSY if the busy timeout has passed while a group was waiting */
 };
 
 bool nodei_must_hold(struct node_session *session, const struct model_table *table)
@@ -42,6 +46,10 @@ int nodei_transact_held(struct node_session *session, struct model_transaction *
                         struct base_err *err)
 {
     struct nodei_held *held = spec->pauses ? get_held(session) : session->checked.held;
+    if (held && base_err_code(&held->failure)) {
+        base_err_copy(err, &held->failure);
+        return BASE_E_BUSY;
+    }
     spec->pauses &= held != NULL;
     spec->hold = held ? held->hold : 0;
 
@@ -82,11 +90,11 @@ static const struct model_read *find_read(const struct nodei_held *held,
     return NULL;
 }
 
-void nodei_widen_to_held(const struct node_session *session, struct model_read *cmd)
+bool nodei_widen_to_held(const struct node_session *session, struct model_read *cmd)
 {
     const struct model_read *read = find_read(session->checked.held, cmd);
     if (!read || read->slices.count == 0)
-        return;
+        return false;
 
     /* A held read has either single rows or the whole partition. */
     bool is_contained = true;
@@ -97,6 +105,7 @@ void nodei_widen_to_held(const struct node_session *session, struct model_read *
     }
     if (is_contained)
         cmd->slices = read->slices;
+    return is_contained;
 }
 
 /* Adds a read of the partition of `cmd`, with a copy of its slices if `has_rows` is set. */
@@ -141,10 +150,10 @@ static int copy_rows(struct model_transaction *t, struct base_err *err)
 }
 
 /* Takes or renews the promises of all held reads. `page` receives the rows unless it is NULL. */
-static int take_promises(struct node_session *session, int consistency, struct base_buf *page,
-                         struct base_err *err)
+static int take_promises(struct node_session *session, struct base_buf *page, struct base_err *err)
 {
     const struct nodei_held *held = session->checked.held;
+    const int consistency = held->consistency;
     struct model_transaction_read reads[HELD_MAX];
     struct model_transaction_partition partitions[HELD_MAX];
     struct model_schema *schema = node_schema(session->node);
@@ -180,6 +189,22 @@ static int take_promises(struct node_session *session, int consistency, struct b
     return rc;
 }
 
+void nodei_hold_group(struct node_session *session)
+{
+    struct nodei_held *held = session->checked.held;
+    if (!held || !held->is_due)
+        return;
+
+    /* A backend may start the waiting reads before any other request. */
+    const struct nodei_read_group waiting = session->backend.read_group;
+    struct base_err err = {0};
+    session->backend.read_group.first = session->backend.read_group.last = NULL;
+    held->is_due = false;
+    if (take_promises(session, NULL, &err) == BASE_E_BUSY)
+        held->failure = err;
+    session->backend.read_group = waiting;
+}
+
 int nodei_hold_partition(struct node_session *session, const struct model_table *table,
                          const struct model_read *cmd, int consistency, struct base_buf *page,
                          struct model_source **out, struct base_err *err)
@@ -192,13 +217,18 @@ int nodei_hold_partition(struct node_session *session, const struct model_table 
     const bool is_small = model_command_names_rows(cmd) ||
                           (table->clustering_count == 0 && cmd->slices.count == 1 &&
                            !cmd->slices.ranges->lo.len && !cmd->slices.ranges->hi.len);
-    const bool has_rows = held && held->count == 0 && is_small && !cmd->row_keys.len &&
-                          !cmd->tombstones && session->txn.count == 0;
+    const bool is_grouped = session->backend.read_group.is_open;
+    const bool has_rows = held && held->count == 0 && is_small && !is_grouped &&
+                          !cmd->row_keys.len && !cmd->tombstones && session->txn.count == 0;
     if (!held || add_read(held, cmd, has_rows) != BASE_OK)
         return base_err_no_memory(err, "read");
 
+    held->consistency = consistency;
+    if ((held->is_due = is_grouped))
+        return BASE_OK;
+
     base_buf_init(page, SIZE_MAX / 2);
-    int rc = take_promises(session, consistency, has_rows ? page : NULL, err);
+    int rc = take_promises(session, has_rows ? page : NULL, err);
     if (rc == BASE_OK && page->len)
         rc = model_page_open_source(base_buf_view(page), cmd->reversed, NULL, out, err);
     if (!*out)

@@ -24,9 +24,14 @@ BASE_MUST int nodei_hold_partition(struct node_session *session, const struct mo
                                    const struct model_read *cmd, int consistency,
                                    struct base_buf *page, struct model_source **out,
                                    struct base_err *err);
+/* Takes the promises that nodei_hold_partition() has put off while a group of reads was open. Call
+ * it before those reads start. If the busy timeout passes, the statement's next hold or its commit
+ * returns BUSY. */
+void nodei_hold_group(struct node_session *session);
 /* Gives `cmd` the slices of the held read of its partition if they contain its own, so that the
- * commit can use the rows of that read. They are valid until nodei_release_held(). */
-void nodei_widen_to_held(const struct node_session *session, struct model_read *cmd);
+ * commit can use the rows of that read. They are valid until nodei_release_held(). Returns true
+ * if it has done so. */
+bool nodei_widen_to_held(const struct node_session *session, struct model_read *cmd);
 /* Like nodei_transact_now(), for a read or the commit of an SQL transaction. `spec` takes over the
  * session's promises, and waits for rivals under the busy timeout. */
 BASE_MUST int nodei_transact_held(struct node_session *session, struct model_transaction *spec,

@@ -14,7 +14,9 @@
  *  1. A row of a materialized view is recorded under the key of its base row.
  *  2. Once the session has committed a write, the record has no digest of the rows written and no
  *     range of their partitions, other than from later reads.
- *  3. The sets of columns outlive all digests, recorders and trails. */
+ *  3. The sets of columns outlive all digests, recorders and trails.
+ *  4. An unconfirmed row borrows from the source. It is recorded before the source moves on, and
+ *     before a commit uses or changes the record. */
 #include "node/checked/read_record.h"
 #include "model/schema/schema.h"
 
@@ -29,8 +31,11 @@
 #include "node/session/read.h"
 #include "node/session/reuse.h"
 #include "node/session/session.h"
+#include "node/session/sql_writes.h"
 
 #define RANGES_BYTES_MAX ((size_t)32 << 20)
+/* The commit reads two rows with one range if their positions differ by no more than this. */
+#define NEIGHBOUR_DISTANCE 2
 #define TRAIL_BYTES ((size_t)2 << 20) /* a trail has at least this much of the latest pages */
 
 /* The clustering key of the row in a table without clustering columns. CQL deletes that row by
@@ -49,6 +54,9 @@ struct nodei_columns {
      * the row could erase them unseen. */
     bool is_wanted[];
 };
+
+/* The columns of a row that is assumed to be absent without having been read. */
+static const struct nodei_columns unread_columns;
 
 struct range {
     struct base_hash_entry by_partition, by_content;
@@ -89,6 +97,9 @@ struct nodei_recorder {
     bool may_read_ahead;                    /* so the trail must keep even a huge page */
     bool has_begun, has_ended;              /* the range */
     uint64_t sum;
+    uint64_t position, step; /* of the last row, and what each row adds to it */
+    /* The last row of a scan, while the reader may still reject it. Otherwise `ckey` is empty. */
+    struct base_slice unconfirmed_ckey, unconfirmed_row;
     struct base_buf last_ckey;
     struct base_arena scratch;
 };
@@ -103,6 +114,8 @@ struct nodei_record {
     struct base_hash_table ranges;   /* of struct range; a table that was read has an empty one */
     struct base_hash_table contents; /* the same ranges, to find duplicates */
     struct nodei_row_digests rows;
+    uint64_t read_count;
+    size_t row_len_max; /* of the rows that were read, in bytes */
     bool has_weak_read;
     /* Why a read could not be recorded. Only a write to a table that was read fails for it. */
     struct base_err failure;
@@ -152,7 +165,7 @@ uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
             digest += mix_times(mix(mix(0, cell.path), cell.value), cell.column, expires_s,
                                 set->has_times * cell.ts);
     }
-    return is_live ? mix(digest, ckey) : 0;
+    return is_live ? mix(digest, ckey) & ~UINT64_C(1) : 0;
 }
 
 static uint64_t hash_row(uint64_t partition, struct base_slice ckey)
@@ -267,7 +280,7 @@ static void record_range(struct nodei_recorder *r)
     for (size_t i = 0; i < seen.slices.count; i++)
         content = mix(mix(content, seen.slices.ranges[i].lo), seen.slices.ranges[i].hi);
 
-    const struct nodei_row_digest overflow = {r->partition | 1, 1, NULL};
+    const struct nodei_row_digest overflow = {r->partition | 1, 1, NULL, 0};
     if (is_recorded && !base_hash_find(&record->contents, content))
         is_recorded = record->size_bytes < RANGES_BYTES_MAX
                           ? add_range(record, r->partition, content, seen)
@@ -306,8 +319,10 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
 
     const uint64_t digest = nodei_digest_row(r->reading.columns, r->reading.now_s, ckey, row);
     const struct nodei_row_digest entry = {hash_row(partition, ckey), digest | 1,
-                                           r->reading.columns};
+                                           r->reading.columns, r->position};
     r->sum += digest;
+    if (row.len > r->record->row_len_max)
+        r->record->row_len_max = row.len;
     if (!digest && ckey.len)
         return BASE_OK;
     if (!r->is_in_transaction)
@@ -319,10 +334,25 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
     return BASE_OK;
 }
 
+/* Records the unconfirmed row, if there is one (invariant 4). */
+static void confirm_row(struct nodei_recorder *r)
+{
+    if (r->unconfirmed_ckey.len && r->is_in_transaction)
+        (void)record_row(r, r->unconfirmed_ckey, r->unconfirmed_row, &r->record->failure);
+    r->unconfirmed_ckey.len = 0;
+}
+
+void nodei_recorder_reject(struct nodei_recorder *r, struct base_slice ckey)
+{
+    if (r->unconfirmed_ckey.data == ckey.data)
+        r->unconfirmed_ckey.len = 0;
+}
+
 static int pass_partition(struct model_source *source, struct model_partition *out,
                           struct base_err *err)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
+    confirm_row(r);
     BASE_TRY(r->stored->ops->partition(r->stored, out, err));
     r->has_ended |= !r->has_begun && !out->pkey.len;
     r->has_begun = true;
@@ -338,10 +368,18 @@ static int pass_partition(struct model_source *source, struct model_partition *o
 static int pass_item(struct model_source *source, struct model_item *out, struct base_err *err)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
+    confirm_row(r);
     BASE_TRY(r->stored->ops->next(r->stored, out, err));
     r->has_ended |= out->kind == MODEL_ITEM_END;
     if (out->kind != MODEL_ITEM_ROW)
         return BASE_OK;
+
+    r->position += r->step;
+    if (r->is_in_transaction && !r->range_cmd) {
+        r->unconfirmed_ckey = out->ckey;
+        r->unconfirmed_row = out->row;
+        return BASE_OK;
+    }
 
     base_buf_reset(&r->last_ckey);
     if (r->range_cmd && base_buf_put_slice(&r->last_ckey, out->ckey) != BASE_OK)
@@ -371,6 +409,7 @@ static int pass_gather(struct model_source *source, struct model_entries *list,
 static void close_source(struct model_source *source)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
+    confirm_row(r);
     record_range(r);
     r->range_cmd = NULL;
     r->stored->ops->close(r->stored);
@@ -388,15 +427,21 @@ struct model_source *nodei_recorder_wrap(struct nodei_recorder *r, struct model_
     return &r->source;
 }
 
-/* Returns a recorder without a destination, or NULL if memory is exhausted. */
-static struct nodei_recorder *new_recorder(struct node_session *session,
-                                           const struct model_table *table)
+/* Returns the session's record, which it creates if necessary, or NULL if memory is exhausted. */
+static struct nodei_record *get_record(struct node_session *session)
 {
     if (!session->checked.record &&
         (session->checked.record = calloc(1, sizeof *session->checked.record)))
         base_arena_init(&session->checked.record->arena);
     nodei_confirm_protocol(session, &nodei_protocol_checked);
-    struct nodei_recorder *r = session->checked.record ? calloc(1, sizeof *r) : NULL;
+    return session->checked.record;
+}
+
+/* Returns a recorder without a destination, or NULL if memory is exhausted. */
+static struct nodei_recorder *new_recorder(struct node_session *session,
+                                           const struct model_table *table)
+{
+    struct nodei_recorder *r = get_record(session) ? calloc(1, sizeof *r) : NULL;
     if (!r)
         return NULL;
 
@@ -406,6 +451,8 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
         r->schema = node_schema(session->node);
         r->base = model_schema_table_by_id(r->schema, table->view->table_id);
     }
+    r->position = ++r->record->read_count << 40;
+    r->step = NEIGHBOUR_DISTANCE + 1;
     base_buf_init(&r->last_ckey, SIZE_MAX / 2);
     base_arena_init(&r->scratch);
     LIST_INSERT_HEAD(&r->record->recorders, r, link);
@@ -421,6 +468,14 @@ void nodei_recorder_free(struct nodei_recorder *r)
     base_buf_fini(&r->last_ckey);
     base_arena_fini(&r->scratch);
     free(r);
+}
+
+/* Notes that the transaction has read the table. Returns false if memory is exhausted. */
+static bool add_table(struct nodei_record *record, struct base_uuid table_id)
+{
+    const uint64_t table = nodei_hash_partition(table_id, (struct base_slice){0});
+    return base_hash_find(&record->ranges, table) ||
+           add_range(record, table, table, (struct nodei_observation){0});
 }
 
 /* Makes the recorder's rows part of the transaction. Returns false if memory is exhausted. */
@@ -439,10 +494,7 @@ static bool join_transaction(struct nodei_recorder *r, struct model_read *cmd, i
         r->partition = nodei_hash_partition(cmd->table_id, cmd->pkey);
     }
 
-    const uint64_t table =
-        nodei_hash_partition(r->base ? r->base->id : cmd->table_id, (struct base_slice){0});
-    return base_hash_find(&record->ranges, table) ||
-           add_range(record, table, table, (struct nodei_observation){0});
+    return add_table(record, r->base ? r->base->id : cmd->table_id);
 }
 
 int nodei_begin_recording(struct node_session *session, const struct model_table *table,
@@ -467,6 +519,10 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     if (!r || !r->reading.columns || (may_write && !join_transaction(r, cmd, consistency)))
         return base_err_no_memory(err, "read");
 
+    if (cmd->slices.count == 1 && (!cmd->filter_count || cmd->no_index) && !cmd->row_keys.len &&
+        !cmd->rank && !table->view)
+        r->step = 1;
+
     if (trail && !*trail) {
         if (!(*trail = calloc(1, sizeof **trail)))
             return base_err_no_memory(err, "read");
@@ -478,6 +534,24 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     r->trail = trail ? *trail : NULL;
     r->may_read_ahead = cmd->takes_batches && !cmd->pkey.len;
     return BASE_OK;
+}
+
+static int refuse_assumed(void *ctx, struct nodei_row_digest *entry)
+{
+    return entry->columns == &unread_columns ? nodei_report_existing_row(ctx) : BASE_OK;
+}
+
+int nodei_assume_absent(struct node_session *session, struct base_uuid table_id,
+                        struct base_slice pkey, struct base_slice ckey, struct base_err *err)
+{
+    struct nodei_record *record = get_record(session);
+    const uint64_t key = hash_row(nodei_hash_partition(table_id, pkey), ckey);
+    if (!record || !add_table(record, table_id))
+        return base_err_no_memory(err, "insert");
+
+    BASE_TRY(nodei_digests_visit(&record->rows, key, refuse_assumed, err, err));
+    return nodei_digests_add(&record->rows, (struct nodei_row_digest){key, 1, &unread_columns, 0},
+                             err);
 }
 
 /* Trails. */
@@ -626,6 +700,8 @@ void nodei_adopt_reads(struct node_session *session, struct node_session *helper
         return;
     }
 
+    if (from->row_len_max > record->row_len_max)
+        record->row_len_max = from->row_len_max;
     trail->rows = from->rows;
     trail->is_followed = trail->is_in_transaction = trail->is_released = true;
     LIST_INSERT_HEAD(&record->trails, trail, link);
@@ -651,11 +727,18 @@ bool nodei_has_weak_read(const struct node_session *session)
     return session->checked.record->has_weak_read;
 }
 
+size_t nodei_get_longest_row_read(const struct node_session *session)
+{
+    return session->checked.record ? session->checked.record->row_len_max : 0;
+}
+
 void nodei_complete_record(struct node_session *session)
 {
     struct nodei_recorder *r;
-    LIST_FOREACH (r, &session->checked.record->recorders, link)
+    LIST_FOREACH (r, &session->checked.record->recorders, link) {
+        confirm_row(r);
         record_range(r);
+    }
 }
 
 static int prepend(struct nodei_observation observation, struct base_arena *arena,
@@ -670,44 +753,88 @@ static int prepend(struct nodei_observation observation, struct base_arena *aren
     return BASE_OK;
 }
 
-/* Prepends the digests that `set` has of one row. */
-static int list_digests(const struct nodei_row_digests *set, uint64_t partition,
-                        struct base_slice ckey, struct base_arena *arena,
-                        struct nodei_observation **list, struct base_err *err)
+/* Calls `visit` for each digest with `key` in the record and its trails. */
+static int visit_digests(struct nodei_record *record, uint64_t key,
+                         int (*visit)(void *ctx, struct nodei_row_digest *entry), void *ctx,
+                         struct base_err *err)
 {
-    struct nodei_digest_search search = {.key = hash_row(partition, ckey)};
-    for (struct nodei_row_digest entry;;) {
-        BASE_TRY(nodei_digests_find(set, &search, &entry, err));
-        if (!entry.key)
-            return BASE_OK;
-
-        struct model_range *range = base_arena_alloc(arena, sizeof *range);
-        if (!range)
-            return base_err_no_memory(err, NULL);
-        *range = (struct model_range){ckey, ckey};
-        BASE_TRY(prepend((struct nodei_observation){.slices = {range, ckey.len > 0},
-                                                    .has_static_row = !ckey.len,
-                                                    .columns = entry.columns,
-                                                    .digest = entry.digest},
-                         arena, list, err));
-    }
+    struct node_trail *trail;
+    LIST_FOREACH (trail, &record->trails, link)
+        BASE_TRY(nodei_digests_visit(&trail->rows, key, visit, ctx, err));
+    return nodei_digests_visit(&record->rows, key, visit, ctx, err);
 }
 
-static int list_row(const struct nodei_record *record, uint64_t partition, struct base_slice ckey,
-                    struct base_arena *arena, struct nodei_observation **list, struct base_err *err)
+/* Collects the digests of the rows of one mutation into observations. */
+struct listing {
+    struct nodei_record *record;
+    uint64_t partition;
+    struct base_arena *arena;
+    struct nodei_observation **list;
+    struct base_slice ckey; /* of the current row; empty for the static row */
+    /* The unused ranges of the first observation of `list`, which has room for `capacity`. */
+    struct model_range *next, *end;
+    size_t capacity;
+    uint64_t position; /* of the previous digest */
+    struct base_err *err;
+};
+
+/* Adds the digest of the current row to the first observation, if that is of the same kind and
+ * has room. Otherwise it begins another. */
+static int list_digest(void *ctx, struct nodei_row_digest *entry)
 {
-    const struct node_trail *trail;
-    LIST_FOREACH (trail, &record->trails, link)
-        BASE_TRY(list_digests(&trail->rows, partition, ckey, arena, list, err));
-    return list_digests(&record->rows, partition, ckey, arena, list, err);
+    struct listing *l = ctx;
+    const bool has_neighbour =
+        entry->position - l->position + NEIGHBOUR_DISTANCE <= 2 * NEIGHBOUR_DISTANCE &&
+        entry->position != l->position && l->position;
+    const bool is_same = l->next && (*l->list)->columns == entry->columns &&
+                         (*l->list)->has_neighbours == has_neighbour;
+    l->position = entry->position;
+
+    if (!is_same || l->next == l->end || !l->ckey.len) {
+        l->capacity = is_same ? 2 * l->capacity : 1;
+        if (!(l->next = base_arena_alloc(l->arena, l->capacity * sizeof *l->next)))
+            return base_err_no_memory(l->err, NULL);
+        l->end = l->next + l->capacity;
+        BASE_TRY(prepend((struct nodei_observation){.slices = {l->next, 0},
+                                                    .has_static_row = !l->ckey.len,
+                                                    .is_assumed = entry->columns == &unread_columns,
+                                                    .has_neighbours = has_neighbour,
+                                                    .columns = entry->columns,
+                                                    .digest = 1},
+                         l->arena, l->list, l->err));
+    }
+
+    (*l->list)->digest += entry->digest - 1;
+    if (l->ckey.len) {
+        *l->next++ = (struct model_range){l->ckey, l->ckey};
+        (*l->list)->slices.count++;
+    }
+    return BASE_OK;
+}
+
+static int list_row(struct listing *l, struct base_slice ckey)
+{
+    l->ckey = ckey;
+    return visit_digests(l->record, hash_row(l->partition, ckey), list_digest, l, l->err);
+}
+
+/* Fails for the digest that stands for the ranges of a partition that did not fit. */
+static int refuse_overflow(void *ctx, struct nodei_row_digest *entry)
+{
+    (void)entry;
+    return base_err_set(ctx, BASE_E_LIMIT,
+                        "the transaction has made too many lookups to check them all; nothing was "
+                        "written: read the other rows before BEGIN, or SELECT "
+                        "ringlet_batch('unlogged'), which checks only the rows that it writes");
 }
 
 int nodei_list_observations(struct node_session *session, const struct model_mutation *m,
                             bool is_first, struct base_arena *arena,
                             struct nodei_observation **list, struct base_err *err)
 {
-    const struct nodei_record *record = session->checked.record;
+    struct nodei_record *record = session->checked.record;
     const uint64_t partition = nodei_hash_partition(m->table_id, m->pkey);
+    struct listing listing = {record, partition, arena, list, .err = err};
     struct base_reader rows = m->rows;
     struct base_slice ckey, row;
 
@@ -717,36 +844,62 @@ int nodei_list_observations(struct node_session *session, const struct model_mut
                             base_err_text(&record->failure));
 
     for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &row); i++)
-        BASE_TRY(list_row(record, partition, ckey, arena, list, err));
+        BASE_TRY(list_row(&listing, ckey));
     if (!model_deletion_is_none(m->deletion))
-        BASE_TRY(list_row(record, partition, only_row_key, arena, list, err));
+        BASE_TRY(list_row(&listing, only_row_key));
     if (!is_first)
         return BASE_OK;
 
-    BASE_TRY(list_row(record, partition, (struct base_slice){0}, arena, list, err));
+    BASE_TRY(list_row(&listing, (struct base_slice){0}));
     BASE_HASH_FOREACH_MATCH (struct range, range, &record->ranges, partition, by_partition)
         BASE_TRY(prepend(range->observation, arena, list, err));
 
     /* Unlogged mode promises only to check the rows that it writes. */
-    struct nodei_row_digest overflow = {0};
-    if (record->size_bytes >= RANGES_BYTES_MAX && !node_session_is_batch_unlogged(session))
-        BASE_TRY(nodei_digests_find(
-            &record->rows, &(struct nodei_digest_search){.key = partition | 1}, &overflow, err));
-    return overflow.key
-               ? base_err_set(
-                     err, BASE_E_LIMIT,
-                     "the transaction has made too many lookups to check them all; nothing "
-                     "was written: read the other rows before BEGIN, or SELECT "
-                     "ringlet_batch('unlogged'), which checks only the rows that it writes")
-               : BASE_OK;
+    if (record->size_bytes < RANGES_BYTES_MAX || node_session_is_batch_unlogged(session))
+        return BASE_OK;
+    return nodei_digests_visit(&record->rows, partition | 1, refuse_overflow, err, err);
 }
 
+int nodei_project_observed(const struct nodei_observation *list, const struct model_table *table,
+                           struct base_arena *arena, struct model_read *cmd)
+{
+    uint32_t *ids = base_arena_alloc(arena, table->next_column_id * sizeof *ids);
+    size_t count = 0;
+    bool omits_values = false;
+    if (!ids)
+        return BASE_E_NOMEM;
+
+    for (uint32_t id = 0; id < table->next_column_id; id++) {
+        const struct model_column *column = model_table_column_by_id(table, id);
+        if (!column ||
+            column < table->columns + table->partition_key_count + table->clustering_count)
+            continue;
+
+        const struct nodei_observation *o = list;
+        while (o && o->columns && !(id < o->columns->count && o->columns->is_wanted[id]))
+            o = o->next;
+        if (o)
+            ids[count++] = id;
+        omits_values |= !o;
+    }
+
+    cmd->omits_values = omits_values;
+    cmd->columns = omits_values ? ids : NULL;
+    cmd->column_count = omits_values ? count : 0;
+    return BASE_OK;
+}
+
+static int remove_digest(void *ctx, struct nodei_row_digest *entry)
+{
+    (void)ctx;
+    entry->digest = 0;
+    return BASE_OK;
+}
+
+/* A digest that an I/O error leaves behind can only cause a conflict. */
 static void forget_row(struct nodei_record *record, uint64_t key)
 {
-    struct node_trail *trail;
-    LIST_FOREACH (trail, &record->trails, link)
-        nodei_digests_remove(&trail->rows, key);
-    nodei_digests_remove(&record->rows, key);
+    (void)!visit_digests(record, key, remove_digest, NULL, NULL);
 }
 
 void nodei_forget_written(struct node_session *session, struct base_slice mutations)
@@ -757,7 +910,12 @@ void nodei_forget_written(struct node_session *session, struct base_slice mutati
     struct model_mutation m;
     struct nodei_recorder *r;
 
-    while (record && base_reader_left(&in) && model_mutation_decode(&in, &m)) {
+    if (!record)
+        return;
+    LIST_FOREACH (r, &record->recorders, link)
+        confirm_row(r);
+
+    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         const uint64_t partition = nodei_hash_partition(m.table_id, m.pkey);
         for (uint64_t i = 0; i < m.row_count && model_mutation_next_row(&m.rows, &ckey, &row); i++)
             forget_row(record, hash_row(partition, ckey));
@@ -797,7 +955,7 @@ void nodei_discard_record(struct node_session *session)
     base_arena_fini(&record->arena);
     base_arena_init(&record->arena);
     nodei_digests_fini(&record->rows);
-    record->size_bytes = 0;
+    record->size_bytes = record->row_len_max = 0;
     record->has_weak_read = false;
     base_err_clear(&record->failure);
     free_unused(session);

@@ -13,23 +13,24 @@ struct node_write_request;
 struct nodei_columns;
 struct nodei_recorder;
 
-/* Unlogged mode commits at most this many partitions at once, and this many rows of an UPDATE or a
- * DELETE, which the replicas must send to the coordinator. */
-#define NODEI_CHECKED_CHUNK 256u
+/* Unlogged mode commits at most this many partitions at once. */
+#define NODEI_CHUNK_PARTITIONS 1024u
 
 /* What a read has found in some ranges of one partition. */
 struct nodei_observation {
     struct nodei_observation *next;
     struct model_slices slices;
-    bool has_static_row;                 /* the static row counts too */
+    bool has_static_row; /* the static row counts too */
+    bool is_assumed;     /* the rows were not read; see nodei_assume_absent() */
+    bool has_neighbours; /* the read found each row next to an earlier one that is written too */
     const struct nodei_columns *columns; /* NULL for all */
     uint64_t digest; /* the sum of nodei_digest_row() over the rows, with the lowest bit set */
     uint64_t found;  /* for use by the commit */
 };
 
 /* Returns the digest of the existence, the expiry and the `columns` of an encoded row at `now_s`,
- * or 0 if the row is empty or not live. It is the same for a projection of the row to those
- * columns, with or without tombstones. `ckey` is empty for a static row. */
+ * or 0 if the row is empty or not live. It is even, and is the same for a projection of the row to
+ * those columns, with or without tombstones. `ckey` is empty for a static row. */
 uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
                           struct base_slice ckey, struct base_slice row);
 
@@ -46,9 +47,18 @@ void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
  * taken from it. A recorder serves one such source at a time. */
 struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
                                          struct model_source *stored);
+/* Implements node_read_reject_row(). */
+void nodei_recorder_reject(struct nodei_recorder *recorder, struct base_slice ckey);
 /* Must be called with each page of the source. Returns NOMEM on failure. */
 BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
                                       struct base_err *err);
+
+/* Records that the row is absent, without reading it. If it exists, the commit that writes it
+ * returns CONDITION. `ckey` must not be empty. Returns CONDITION if the transaction has already
+ * assumed this, NOMEM, or an I/O error of a temporary file. */
+BASE_MUST int nodei_assume_absent(struct node_session *session, struct base_uuid table_id,
+                                  struct base_slice pkey, struct base_slice ckey,
+                                  struct base_err *err);
 
 /* Must be called before a write to the table, so that the trails of that table are recorded.
  * Returns NOMEM, or an I/O error of a temporary file. */
@@ -67,6 +77,11 @@ void nodei_complete_record(struct node_session *session);
 BASE_MUST int nodei_list_observations(struct node_session *session, const struct model_mutation *m,
                                       bool is_first, struct base_arena *arena,
                                       struct nodei_observation **list, struct base_err *err);
+/* Makes `cmd`, a read of `table`, omit the values that no observation of `list` covers. The list of
+ * columns is allocated in `arena`. Returns NOMEM on failure. */
+BASE_MUST int nodei_project_observed(const struct nodei_observation *list,
+                                     const struct model_table *table, struct base_arena *arena,
+                                     struct model_read *cmd);
 /* Must be called after the session has committed `mutations`, which outdate what it has read. */
 void nodei_forget_written(struct node_session *session, struct base_slice mutations);
 /* Ends the record of the transaction. The trails of statements that are still running remain. */
@@ -76,13 +91,15 @@ void nodei_discard_record(struct node_session *session);
  * empty, any read of the table. */
 bool nodei_has_recorded(const struct node_session *session, struct base_uuid table_id,
                         struct base_slice pkey);
+/* Returns the length in bytes of the longest recorded row, without the values that were omitted. */
+size_t nodei_get_longest_row_read(const struct node_session *session);
 /* Returns true if a recorded read had a consistency level below a quorum. */
 bool nodei_has_weak_read(const struct node_session *session);
 
 /* Commits `write`, if all that the transaction has read in its partitions still holds, and so do
  * its reads of transactional tables. If there are no such reads, it is a blind write. Returns
- * CONFLICT, LIMIT or INVALID without writing anything, except that unlogged mode commits in chunks.
- * (checked_commit.c) */
+ * CONFLICT, CONDITION, LIMIT or INVALID without writing anything, except that unlogged mode commits
+ * in chunks. (checked_commit.c) */
 BASE_MUST int nodei_commit_checked(struct node_session *session,
                                    const struct node_write_request *write, struct base_err *err);
 /* Sends `write` without a check, and forgets the reads that it outdates. */

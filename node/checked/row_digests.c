@@ -1,10 +1,17 @@
-/* The set of row digests (row_digests.h), as hash tables with linear probing. The newest table is
- * in memory. The others, called runs, have SLOTS_MAX slots each and follow each other in the file.
+/* The set of row digests (row_digests.h).
+ *
+ * A table is an array of pages. The high bits of a key choose its page, in which it is found by
+ * linear probing. The newest table is in memory, and is appended to a file as a run when it is
+ * full. The next search merges all runs into one table, so a transaction that only reads never pays
+ * for that.
  *
  * Invariants:
- *  1. At most half of the slots of a table are used. A free slot has the key 0.
+ *  1. At most half of the slots of a table are used. A free slot has the key 0. Keys are hashes, so
+ *     the chance that a page fills up is below 1e-12.
  *  2. A table has at most one slot for a key and a set of columns. A removed entry keeps its slot,
- *     with the digest 0. */
+ *     with the digest 0.
+ *  3. A table with n times as many pages as another has the keys of that one's page i in its pages
+ *     from n * i on. Tables can therefore be merged a few pages at a time. */
 #include "node/checked/row_digests.h"
 
 #include <fcntl.h>
@@ -12,7 +19,74 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { SLOTS_MIN = 16, SLOTS_MAX = 1 << 18 }; /* the latter take 6 MiB */
+enum { PAGE_SLOTS = 128, PAGE_ENTRIES = PAGE_SLOTS / 2, RUN_PAGES = 8192 }; /* a run has 32 MiB */
+
+struct nodei_digest_page {
+    struct nodei_row_digest slots[PAGE_SLOTS];
+};
+
+/* Tables. */
+
+static size_t get_page_number(uint64_t key, size_t page_count)
+{
+    return (size_t)(((key >> 32) * page_count) >> 32);
+}
+
+static struct nodei_row_digest *get_slot(struct nodei_digest_page *page, uint64_t key, size_t step)
+{
+    return &page->slots[((key >> 1) + step) % PAGE_SLOTS];
+}
+
+/* Stores `entry` in its page, and increments *count if it takes a free slot. */
+static int put_entry(struct nodei_digest_page *page, struct nodei_row_digest entry, size_t *count,
+                     struct base_err *err)
+{
+    for (size_t step = 0; step < PAGE_SLOTS; step++) {
+        struct nodei_row_digest *slot = get_slot(page, entry.key, step);
+        if (slot->key && (slot->key != entry.key || slot->columns != entry.columns))
+            continue;
+
+        if (slot->digest && slot->digest != entry.digest)
+            entry.digest = NODEI_DIGEST_AMBIGUOUS;
+        *count += !slot->key;
+        *slot = entry;
+        return BASE_OK;
+    }
+    return base_err_set(err, BASE_E_LIMIT, "too many of the rows read have similar hashes");
+}
+
+/* Copies the entries of `from` to the table of `page_count` pages, of which `to` is page number
+ * `first` (invariant 3). */
+static int copy_entries(const struct nodei_digest_page *from, struct nodei_digest_page *to,
+                        size_t first, size_t page_count, size_t *count, struct base_err *err)
+{
+    for (const struct nodei_row_digest *e = from->slots; e < from->slots + PAGE_SLOTS; e++)
+        if (e->digest)
+            BASE_TRY(put_entry(to + (get_page_number(e->key, page_count) - first), *e, count, err));
+    return BASE_OK;
+}
+
+static int grow(struct nodei_row_digests *set, struct base_err *err)
+{
+    const size_t page_count = set->page_count ? 2 * set->page_count : 1;
+    struct nodei_digest_page *pages = calloc(page_count, sizeof *pages);
+    size_t count = 0;
+    if (!pages)
+        return base_err_no_memory(err, "read");
+
+    for (size_t i = 0; i < set->page_count; i++) {
+        const int rc = copy_entries(&set->pages[i], pages, 0, page_count, &count, err);
+        BASE_ASSERT(rc == BASE_OK); /* a new page gets entries of only one old page */
+    }
+
+    free(set->pages);
+    set->pages = pages;
+    set->page_count = page_count;
+    set->count = count;
+    return BASE_OK;
+}
+
+/* Files. */
 
 static int report_file_error(struct base_err *err)
 {
@@ -20,124 +94,157 @@ static int report_file_error(struct base_err *err)
                           "TMPDIR");
 }
 
-/* Returns the slot in memory that has the key and the columns of `entry`, or a free one. */
-static struct nodei_row_digest *find_slot(const struct nodei_row_digests *set,
-                                          struct nodei_row_digest entry)
+static int read_page(const struct nodei_digest_file *file, size_t number,
+                     struct nodei_digest_page *out, struct base_err *err)
 {
-    for (uint64_t i = entry.key >> 1;; i++) {
-        struct nodei_row_digest *slot = &set->slots[i & (set->cap - 1)];
-        if (!slot->key || (slot->key == entry.key && slot->columns == entry.columns))
-            return slot;
-    }
+    return pread(file->fd, out, sizeof *out, (off_t)(number * sizeof *out)) == sizeof *out
+               ? BASE_OK
+               : report_file_error(err);
 }
 
-/* Appends the table in memory to the file, and empties it. */
-static int write_run(struct nodei_row_digests *set, struct base_err *err)
+static int write_bytes(int fd, const void *data, size_t len, size_t offset, struct base_err *err)
 {
-    const size_t size = SLOTS_MAX * sizeof *set->slots;
-
-    if (!set->has_file) {
-        const char *dir = getenv("TMPDIR");
-        char path[4096];
-        snprintf(path, sizeof path, "%s/ringlet-XXXXXX", dir && *dir ? dir : "/var/tmp");
-        set->has_file = (set->fd = mkostemp(path, O_CLOEXEC)) >= 0;
-        if (!set->has_file || unlink(path) != 0)
-            return report_file_error(err);
-    }
-
-    for (size_t done = 0; done < size;) {
-        const ssize_t n = pwrite(set->fd, (char *)set->slots + done, size - done,
-                                 (off_t)(set->run_count * size + done));
+    for (size_t done = 0; done < len;) {
+        const ssize_t n = pwrite(fd, (const char *)data + done, len - done, (off_t)(offset + done));
         if (n <= 0)
             return report_file_error(err);
         done += (size_t)n;
     }
-
-    memset(set->slots, 0, size);
-    set->count = 0;
-    set->run_count++;
     return BASE_OK;
 }
 
-static int grow(struct nodei_row_digests *set, struct base_err *err)
+/* Appends `count` pages to the file, and creates it if it has none. A failure appends nothing. */
+static int append_pages(struct nodei_digest_file *file, const struct nodei_digest_page *pages,
+                        size_t count, struct base_err *err)
 {
-    struct nodei_row_digests larger = *set;
-    larger.cap = set->cap ? 2 * set->cap : SLOTS_MIN;
-    if (!(larger.slots = calloc(larger.cap, sizeof *larger.slots)))
-        return base_err_no_memory(err, "read");
+    int rc = BASE_OK;
+    if (!file->page_count) {
+        const char *dir = getenv("TMPDIR");
+        char path[4096];
+        snprintf(path, sizeof path, "%s/ringlet-XXXXXX", dir && *dir ? dir : "/var/tmp");
+        if ((file->fd = mkostemp(path, O_CLOEXEC)) < 0)
+            return report_file_error(err);
+        rc = unlink(path) == 0 ? BASE_OK : report_file_error(err);
+    }
 
-    for (size_t i = 0; i < set->cap; i++)
-        if (set->slots[i].key)
-            *find_slot(&larger, set->slots[i]) = set->slots[i];
+    if (rc == BASE_OK)
+        rc = write_bytes(file->fd, pages, count * sizeof *pages, file->page_count * sizeof *pages,
+                         err);
+    if (rc == BASE_OK)
+        file->page_count += count;
+    else if (!file->page_count)
+        close(file->fd);
+    return rc;
+}
 
-    free(set->slots);
-    *set = larger;
+static void close_file(struct nodei_digest_file *file)
+{
+    if (file->page_count)
+        close(file->fd);
+    file->page_count = 0;
+}
+
+/* Fills the `width` pages at `out` with the entries of the files that belong to page `number` of a
+ * run. */
+static int gather_pages(const struct nodei_row_digests *set, size_t number,
+                        struct nodei_digest_page *out, size_t width, size_t *count,
+                        struct base_err *err)
+{
+    const size_t old_width = set->merged.page_count / RUN_PAGES;
+    struct nodei_digest_page page;
+    memset(out, 0, width * sizeof *out);
+
+    for (size_t i = 0; i < old_width + set->runs.page_count / RUN_PAGES; i++) {
+        if (i < old_width)
+            BASE_TRY(read_page(&set->merged, number * old_width + i, &page, err));
+        else
+            BASE_TRY(read_page(&set->runs, (i - old_width) * RUN_PAGES + number, &page, err));
+        BASE_TRY(copy_entries(&page, out, number * width, width * RUN_PAGES, count, err));
+    }
     return BASE_OK;
 }
+
+/* Replaces the runs and the merged table by one table. A failure changes nothing. */
+static int merge_runs(struct nodei_row_digests *set, struct base_err *err)
+{
+    const size_t run_entries = (size_t)RUN_PAGES * PAGE_ENTRIES;
+    const size_t width =
+        (set->merged_count + run_entries - 1) / run_entries + set->runs.page_count / RUN_PAGES;
+    struct nodei_digest_page *pages = malloc(width * sizeof *pages);
+    struct nodei_digest_file merged = {0};
+    size_t count = 0;
+
+    int rc = pages ? BASE_OK : base_err_no_memory(err, "commit");
+    for (size_t number = 0; rc == BASE_OK && number < RUN_PAGES; number++) {
+        rc = gather_pages(set, number, pages, width, &count, err);
+        if (rc == BASE_OK)
+            rc = append_pages(&merged, pages, width, err);
+    }
+    free(pages);
+    if (rc != BASE_OK) {
+        close_file(&merged);
+        return rc;
+    }
+
+    close_file(&set->runs);
+    close_file(&set->merged);
+    set->merged = merged;
+    set->merged_count = count;
+    return BASE_OK;
+}
+
+/* The set. */
 
 int nodei_digests_add(struct nodei_row_digests *set, struct nodei_row_digest entry,
                       struct base_err *err)
 {
     BASE_ASSERT(entry.key != 0 && entry.digest % 2 == 1);
-    if (2 * set->count == set->cap)
-        BASE_TRY(set->cap < SLOTS_MAX ? grow(set, err) : write_run(set, err));
-
-    struct nodei_row_digest *slot = find_slot(set, entry);
-    set->count += !slot->key;
-    if (slot->digest && slot->digest != entry.digest)
-        entry.digest = 2;
-    *slot = entry;
-    return BASE_OK;
-}
-
-/* Returns the index of the slot that a search examines at `step`. The tables in the file come
- * first, and there the index counts from the start of the file. */
-static size_t locate(const struct nodei_row_digests *set, const struct nodei_digest_search *search,
-                     size_t step)
-{
-    const size_t index = (size_t)((search->key >> 1) + step) & (set->cap - 1);
-    return search->run < set->run_count ? search->run * SLOTS_MAX + index : index;
-}
-
-int nodei_digests_find(const struct nodei_row_digests *set, struct nodei_digest_search *search,
-                       struct nodei_row_digest *out, struct base_err *err)
-{
-    while (set->cap && search->run <= set->run_count) {
-        const size_t index = locate(set, search, search->step++);
-        if (search->run == set->run_count)
-            *out = set->slots[index];
-        else if (pread(set->fd, out, sizeof *out, (off_t)(index * sizeof *out)) != sizeof *out)
-            return report_file_error(err);
-
-        if (out->key == search->key && out->digest)
-            return BASE_OK;
-        if (!out->key)
-            *search = (struct nodei_digest_search){search->key, search->run + 1, 0};
+    if (set->count == (size_t)RUN_PAGES * PAGE_ENTRIES) {
+        BASE_TRY(append_pages(&set->runs, set->pages, RUN_PAGES, err));
+        memset(set->pages, 0, RUN_PAGES * sizeof *set->pages);
+        set->count = 0;
+    } else if (set->count == set->page_count * PAGE_ENTRIES) {
+        BASE_TRY(grow(set, err));
     }
 
-    out->key = 0;
-    return BASE_OK;
+    return put_entry(&set->pages[get_page_number(entry.key, set->page_count)], entry, &set->count,
+                     err);
 }
 
-void nodei_digests_remove(struct nodei_row_digests *set, uint64_t key)
+int nodei_digests_visit(struct nodei_row_digests *set, uint64_t key,
+                        int (*visit)(void *ctx, struct nodei_row_digest *entry), void *ctx,
+                        struct base_err *err)
 {
-    struct nodei_digest_search search = {.key = key};
-    struct nodei_row_digest entry;
+    if (set->runs.page_count)
+        BASE_TRY(merge_runs(set, err));
 
-    while (nodei_digests_find(set, &search, &entry, NULL) == BASE_OK && entry.key) {
-        const size_t index = locate(set, &search, search.step - 1);
-        entry.digest = 0;
-        if (search.run == set->run_count)
-            set->slots[index] = entry;
-        else
-            (void)!pwrite(set->fd, &entry, sizeof entry, (off_t)(index * sizeof entry));
-    }
+    const size_t number = get_page_number(key, set->merged.page_count);
+    struct nodei_digest_page stored, *pages[2], *page;
+    size_t page_count = 0;
+    if (set->page_count)
+        pages[page_count++] = &set->pages[get_page_number(key, set->page_count)];
+    if (set->merged.page_count)
+        BASE_TRY(read_page(&set->merged, number, pages[page_count++] = &stored, err));
+
+    while (page_count && (page = pages[--page_count]))
+        for (size_t step = 0; step < PAGE_SLOTS && get_slot(page, key, step)->key; step++) {
+            struct nodei_row_digest *slot = get_slot(page, key, step);
+            if (slot->key != key || !slot->digest)
+                continue;
+
+            BASE_TRY(visit(ctx, slot));
+            if (page == &stored && !slot->digest)
+                BASE_TRY(write_bytes(
+                    set->merged.fd, slot, sizeof *slot,
+                    number * sizeof stored + (size_t)(slot - stored.slots) * sizeof *slot, err));
+        }
+    return BASE_OK;
 }
 
 void nodei_digests_fini(struct nodei_row_digests *set)
 {
-    if (set->has_file)
-        close(set->fd);
-    free(set->slots);
+    close_file(&set->runs);
+    close_file(&set->merged);
+    free(set->pages);
     *set = (struct nodei_row_digests){0};
 }

@@ -1,5 +1,6 @@
 /* A set of row digests that needs bounded memory, however many rows a transaction reads. It is a
- * hash table that moves to a temporary file whenever it is full. One thread uses it at a time. */
+ * hash table that continues in temporary files. Adding an entry costs sequential writes at most,
+ * and finding one costs one read of a file. One thread uses a set at a time. */
 #ifndef NODE_CHECKED_ROW_DIGESTS_H
 #define NODE_CHECKED_ROW_DIGESTS_H
 
@@ -7,38 +8,40 @@
 
 struct nodei_columns;
 
+enum { NODEI_DIGEST_AMBIGUOUS = 2 }; /* the digest of a row that was seen in two states */
+
 struct nodei_row_digest {
-    uint64_t key;    /* the hash of the row's table and primary key; never 0 */
-    uint64_t digest; /* odd, except that 2 stands for a row that was seen in two states */
+    uint64_t key;                        /* the hash of the row's table and primary key; never 0 */
+    uint64_t digest;                     /* odd, or NODEI_DIGEST_AMBIGUOUS */
     const struct nodei_columns *columns; /* what the digest covers; borrowed */
+    uint64_t position; /* consecutive rows of a partition have consecutive positions */
 };
 
-/* A zeroed set is empty. */
+/* A temporary file of hash tables. */
+struct nodei_digest_file {
+    int fd;            /* valid unless `page_count` is 0 */
+    size_t page_count; /* of all its tables */
+};
+
+/* A zeroed set is empty. The members are private. */
 struct nodei_row_digests {
-    struct nodei_row_digest *slots;
-    size_t count, cap; /* used slots, and all slots: 0 or a power of two */
-    size_t run_count;  /* full tables in the file */
-    int fd;            /* valid if `has_file` is set */
-    bool has_file;
+    struct nodei_digest_page *pages; /* the table in memory */
+    size_t page_count;               /* 0 or a power of two */
+    size_t count;                    /* its used slots */
+    struct nodei_digest_file runs;   /* the full tables that have left memory */
+    struct nodei_digest_file merged; /* one table, with the entries of earlier runs */
+    size_t merged_count;             /* at least its used slots */
 };
 
-/* The position of a search. Zero everything but `key` to start. */
-struct nodei_digest_search {
-    uint64_t key;
-    size_t run, step;
-};
-
-/* Adds `entry`. Returns NOMEM, or an I/O error of the temporary file. */
+/* Adds `entry`. Returns NOMEM, or an I/O error of a temporary file. */
 BASE_MUST int nodei_digests_add(struct nodei_row_digests *set, struct nodei_row_digest entry,
                                 struct base_err *err);
-/* Sets *out to the next entry with the key of `search`. out->key is 0 at the end. Returns an I/O
- * error of the temporary file. */
-BASE_MUST int nodei_digests_find(const struct nodei_row_digests *set,
-                                 struct nodei_digest_search *search, struct nodei_row_digest *out,
-                                 struct base_err *err);
-/* Removes the entries with `key`. After an I/O error some of them may remain. */
-void nodei_digests_remove(struct nodei_row_digests *set, uint64_t key);
-/* Frees the memory and the file, and leaves the set empty. */
+/* Calls `visit` for each entry with `key`, and returns its first error. If it sets the digest to 0,
+ * the entry is removed. Also returns NOMEM, or an I/O error of a temporary file. */
+BASE_MUST int nodei_digests_visit(struct nodei_row_digests *set, uint64_t key,
+                                  int (*visit)(void *ctx, struct nodei_row_digest *entry),
+                                  void *ctx, struct base_err *err);
+/* Frees the memory and the files, and leaves the set empty. */
 void nodei_digests_fini(struct nodei_row_digests *set);
 
 #endif

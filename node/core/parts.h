@@ -113,7 +113,7 @@ struct node_table_ref {
 struct node_write_totals {
     size_t len;             /* the bytes of the transaction's buffer that these totals cover */
     size_t partition_count; /* distinct partitions; counted only if a limit may apply */
-    bool is_checked;        /* a write is known to need a checked commit */
+    size_t checked_count;   /* writes that are known to need a checked commit */
     int consistency;        /* the level at which availability was checked */
     bool transactional;     /* a transactional table is written */
     size_t guard_count;     /* mutations that the commit writes under a condition */

@@ -79,6 +79,9 @@ enum node_insert_flag {
     NODE_INSERT_ONLY_ROW = 1,    /* it is the only write of an autocommit statement */
     NODE_INSERT_AFTER_BEGIN = 2, /* the transaction is explicit */
     NODE_INSERT_BLIND = 4,       /* in a cluster, it may overwrite a concurrent insert */
+    /* An existing row fails the whole transaction, and nothing can observe when that happens. A
+     * cluster may then leave the test to the commit. */
+    NODE_INSERT_DEFERRABLE = 8,
 };
 
 /* How a transaction's protocol keeps a write from relying on an outdated read. From

@@ -16,9 +16,11 @@
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
 #include "node/buffer/lookup.h"
+#include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
 #include "node/serial/isolation.h"
+#include "node/session/reuse.h"
 #include "node/session/session.h"
 
 #include <unistd.h>
@@ -339,6 +341,12 @@ int node_read_next(struct node_read *read, struct model_live_row *row, struct ba
     return node_read_next_or_batch(read, row, NULL, err);
 }
 
+void node_read_reject_row(struct node_read *read, const struct model_live_row *row)
+{
+    if (read->recorder)
+        nodei_recorder_reject(read->recorder, row->ckey);
+}
+
 const struct model_index *node_find_index(const struct node *node, const struct model_table *table,
                                           const struct model_filter *filter)
 {
@@ -360,6 +368,7 @@ void node_read_group_begin(struct node_session *session)
 void node_read_group_end(struct node_session *session)
 {
     session->backend.read_group.is_open = false;
+    nodei_hold_group(session);
 
     /* Another thread may have found a new owner meanwhile. The reads then start when needed. */
     const struct node_backend *backend = session->node->backend;

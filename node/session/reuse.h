@@ -29,5 +29,8 @@ size_t node_read_await(struct node_read *read);
  * or one that has failed. */
 typedef bool node_peek_fn(void *ctx, const struct model_live_row *row);
 bool node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx);
+/* Says that nothing will depend on `row`, which the read has just returned, so that a commit need
+ * not be able to check it. */
+void node_read_reject_row(struct node_read *read, const struct model_live_row *row);
 
 #endif

@@ -68,6 +68,11 @@ int nodei_try_insert_alone(struct node_session *session, const struct node_write
     return rc;
 }
 
+int nodei_report_existing_row(struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written");
+}
+
 int nodei_check_absent(struct node_session *session, const struct node_write_request *write,
                        struct nodei_target *target, unsigned flags, struct base_err *err)
 {
@@ -83,9 +88,7 @@ int nodei_check_absent(struct node_session *session, const struct node_write_req
     if (rc == BASE_OK && row.pkey.len && flags & NODEI_READ_COMMITTED)
         rc = nodei_note_values(session, NULL, write->table, &row, NULL, err);
     node_read_close(session->existence_read);
-    return rc == BASE_OK && row.pkey.len
-               ? base_err_set(err, BASE_E_CONDITION, "the row exists; nothing was written")
-               : rc;
+    return rc == BASE_OK && row.pkey.len ? nodei_report_existing_row(err) : rc;
 }
 
 int nodei_insert_unless_found(struct node_session *session, const struct node_write_request *write,

@@ -39,5 +39,7 @@ BASE_MUST int nodei_insert_unless_found(struct node_session *session,
                                         const struct node_write_request *write,
                                         struct nodei_target *target, unsigned read_flags,
                                         struct base_err *err);
+/* Returns CONDITION, with the message for an insert of a row that exists. */
+int nodei_report_existing_row(struct base_err *err);
 
 #endif

@@ -98,7 +98,7 @@ int node_check_not_dropping(struct node *node, const struct model_table *table,
 
 /* Size. */
 
-static int report_cluster_size_exceeded(uint64_t size_max, struct base_err *err)
+int nodei_report_cluster_size_exceeded(uint64_t size_max, struct base_err *err)
 {
     return base_err_set(err, BASE_E_LIMIT,
                         "the transaction is larger than the limit for a cluster (%llu KiB): %s",
@@ -130,7 +130,7 @@ int nodei_describe_full_buffer(const struct node_session *session, int rc, struc
     /* These nodes are opened by ringlet_connect, which has no transaction_size_max option, so the
      * message must not name it. */
     if (node->coordinator_only || node->foreign)
-        return report_cluster_size_exceeded(session->txn.buf.len_max, err);
+        return nodei_report_cluster_size_exceeded(session->txn.buf.len_max, err);
     if (!node_is_standalone(node))
         return nodei_report_size_exceeded(node, err, "the store belongs to a cluster");
     return base_err_set(err, BASE_E_LIMIT,
@@ -167,7 +167,7 @@ static int check_partition_count(const struct node_session *session,
 {
     const bool is_one_transaction =
         nodei_has_validated_partitions(session) ||
-        ((tally->is_checked || (tally->transactional && session->checks.cluster_size_max)) &&
+        ((tally->checked_count || (tally->transactional && session->checks.cluster_size_max)) &&
          !node_session_is_batch_unlogged(session));
     return is_one_transaction && tally->partition_count > MODEL_TRANSACTION_PARTITIONS_MAX
                ? nodei_report_too_many_partitions(session, tally->transactional, err)
@@ -266,7 +266,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
 {
     const struct node_backend *backend = session->node->backend;
     const bool counts_partitions =
-        session->txn.tally.is_checked ||
+        session->txn.tally.checked_count ||
         atomic_load_explicit(&session->node->transactional, memory_order_relaxed);
     if (BASE_LIKELY(!backend->check_available && !counts_partitions))
         return BASE_OK;
@@ -291,7 +291,7 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
     BASE_TRY(rc);
     BASE_TRY(check_partition_count(session, &tally, err));
     if (checks->cluster_size_max && len > checks->cluster_size_max)
-        return report_cluster_size_exceeded(checks->cluster_size_max, err);
+        return nodei_report_cluster_size_exceeded(checks->cluster_size_max, err);
     /* Unlogged writes and guarded inserts (node/guarded/guards.c) are not sent as one batch. */
     if (backend->check_batch && !node_session_is_batch_unlogged(session) && !tally.guard_count)
         BASE_TRY(backend->check_batch(session, &tally, err));

@@ -49,5 +49,7 @@ BASE_MUST int nodei_check_available_in_cluster(struct node_session *session,
                                                const struct model_table *table,
                                                struct base_slice pkey, int consistency,
                                                struct node_availability *out, struct base_err *err);
+/* Returns LIMIT, with the remedies for a transaction of more than `size_max` bytes in a cluster. */
+int nodei_report_cluster_size_exceeded(uint64_t size_max, struct base_err *err);
 
 #endif

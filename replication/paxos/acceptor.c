@@ -224,8 +224,8 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
                                          &request->promise.summary, err);
 
     base_buf_init(&page, REPLI_BODY_SIZE_MAX);
-    int rc = model_page_write(source, false, request->cmd.now_s, request->gc_before_s, &limits,
-                              &page, err);
+    int rc =
+        model_page_write_needed(source, &request->cmd, request->gc_before_s, &limits, &page, err);
     if (rc == BASE_OK && (!model_page_check(base_buf_view(&page), false, &end) || end.more))
         rc = base_err_set(err, BASE_E_LIMIT, REPLI_PAXOS_READ_TOO_LARGE);
     if (rc == BASE_OK)
@@ -290,6 +290,7 @@ static int build_rows_read(struct repl *repl, struct repli_paxos_request *reques
     }
 
     request->cmd = command.cmd;
+    request->cmd.reversed = false;
     request->cmd.table_id = i->table_id;
     request->cmd.pkey = repli_instance_pkey(i);
     request->cmd.epoch = repl_epoch(repl);
@@ -416,6 +417,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         i->lease_until_ns =
             repli_now(repl) +
             repli_paxos_scale(repl, request->lease_ns ? request->lease_ns : REPLI_PAXOS_LEASE_NS);
+        i->lease_ns = request->lease_ns;
         i->lease_rank = request->rank;
         repli_instance_arm_timer(repl, i);
         request->promise = (struct repli_promise){.agreed = true,

@@ -19,9 +19,10 @@
 #include "replication/write/write.h"
 
 #define PART_OVERHEAD_BYTES 4096u
-#define PAUSE_NS UINT64_C(1000000000) /* the least lease of a transaction that may pause */
-#define SMALL_REQUESTS_MAX 32u        /* partitions plus reads; more make a transaction large */
-#define ORDINARY_ATTEMPTS 2u          /* after these, a transaction insists */
+#define BYTES_PER_UNIT 4096u /* so many bytes of writes take about as long as a partition */
+#define UNITS_MAX (2 * MODEL_TRANSACTION_PARTITIONS_MAX)
+#define SMALL_REQUESTS_MAX 32u /* partitions plus reads; more make a transaction large */
+#define ORDINARY_ATTEMPTS 2u   /* after these, a transaction insists */
 #define CONTENDED_US 50000u /* a partition is contended if ballots follow each other so closely */
 #define WAIT_MAX_NS (UINT64_C(86400) * 1000000000u)
 
@@ -62,7 +63,9 @@ static int put_reads(struct repli_txn *t, const struct model_transaction *spec)
     for (size_t i = 0; i < spec->read_count && rc == BASE_OK; i++) {
         const struct model_transaction_read *read = &spec->reads[i];
         struct repli_part *part = find_part(t, read->table->id, read->cmd->pkey);
-        struct model_command command = {.cmd = *read->cmd, .limits = MODEL_PAGE_LIMITS_NONE};
+        struct model_command command = {.cmd = *read->cmd,
+                                        .limits = MODEL_PAGE_LIMITS_NONE,
+                                        .is_projected = read->cmd->omits_values};
         command.cmd.reversed = false; /* Acceptors only read forward. See open_read_rows(). */
         command.cmd.now_s = 0;        /* They use their own clocks. */
 
@@ -148,7 +151,10 @@ static bool reserve_rows(struct repli_txn *t)
 /* Sets the rank and the length of the leases that the next attempt asks for. */
 static void choose_leases(struct repli_txn *t, const struct model_transaction *spec)
 {
-    const size_t requests = t->part_count + spec->read_count;
+    const size_t count = t->part_count + spec->read_count;
+    const size_t requests =
+        (count < MODEL_TRANSACTION_PARTITIONS_MAX ? count : MODEL_TRANSACTION_PARTITIONS_MAX) +
+        t->size_units;
     const bool is_large = requests > SMALL_REQUESTS_MAX, is_late = t->attempts > ORDINARY_ATTEMPTS;
     t->rank = REPLI_RANK_ORDINARY;
     t->lease_ns = REPLI_PAXOS_LEASE_NS;
@@ -160,11 +166,9 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
 
     if (is_large || is_late)
         t->lease_ns = REPLI_PAXOS_RECOVER_NS +
-                      repli_paxos_get_allowance_ns(requests < MODEL_TRANSACTION_PARTITIONS_MAX
-                                                       ? requests
-                                                       : MODEL_TRANSACTION_PARTITIONS_MAX);
-    if (spec->pauses && t->lease_ns < PAUSE_NS)
-        t->lease_ns = PAUSE_NS;
+                      repli_paxos_get_allowance_ns(requests < UNITS_MAX ? requests : UNITS_MAX);
+    if (spec->pauses && t->lease_ns < REPLI_PAXOS_PAUSE_NS)
+        t->lease_ns = REPLI_PAXOS_PAUSE_NS;
 }
 
 static void draw_id(struct repli_txn *t)
@@ -523,6 +527,7 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
     }
 
     t->client = client;
+    t->size_units = spec->footprint.len / BYTES_PER_UNIT;
     repl->client_requests++;
     repli_txn_set_timeout(t, client->timeout_ns,
                           spec->wait_ns < WAIT_MAX_NS ? spec->wait_ns : WAIT_MAX_NS);

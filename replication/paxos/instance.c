@@ -206,10 +206,13 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     i->written = !value->has_changes || is_already_written;
     i->is_overdue = false;
 
-    i->allowance_ns =
-        value->partition_count
-            ? repli_paxos_scale(repl, repli_paxos_get_allowance_ns(value->partition_count))
-            : 0;
+    /* A part does not say how many bytes the others have, but the lease does (choose_leases()). */
+    const uint64_t by_count =
+        value->partition_count ? repli_paxos_get_allowance_ns(value->partition_count) : 0;
+    const uint64_t by_lease = value->partition_count && i->lease_ns > REPLI_PAXOS_PAUSE_NS
+                                  ? (i->lease_ns - REPLI_PAXOS_RECOVER_NS) / 2
+                                  : 0;
+    i->allowance_ns = repli_paxos_scale(repl, by_count > by_lease ? by_count : by_lease);
     i->fresh_until_ns =
         repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS) + i->allowance_ns;
 

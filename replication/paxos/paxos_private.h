@@ -49,6 +49,8 @@ struct repli_vote;
 #define REPLI_PAXOS_LEASE_NS (UINT64_C(100) * 1000000u)
 #define REPLI_PAXOS_RECOVER_NS (UINT64_C(400) * 1000000u)
 #define REPLI_PAXOS_RECOVER_MAX_NS (UINT64_C(10) * 1000000000u)
+#define REPLI_PAXOS_PAUSE_NS                                                                       \
+    UINT64_C(1000000000)                /* the least lease of a transaction that may pause */
 #define REPLI_PAXOS_RECOVERIES_MAX 256u /* no recovery round starts beside this many proposals */
 
 /* Returns the actual length of a lease or a recovery delay whose nominal length is `ns`. */
@@ -159,9 +161,11 @@ struct repli_instance {
     /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and
      * do not try to resolve it. */
     uint64_t fresh_until_ns;
-    uint64_t allowance_ns; /* of the part's transaction; 0 unless that has other partitions */
-    bool recovering;       /* a recovery round that this acceptor started is running */
-    bool is_overdue; /* the value concerns no other partition, and its recovery was attempted */
+    uint64_t
+        allowance_ns; /* of the part's transaction; 0 unless that has other partitions or is large */
+    uint64_t lease_ns; /* that the latest promise was asked for, or 0 */
+    bool recovering;   /* a recovery round that this acceptor started is running */
+    bool is_overdue;   /* the value concerns no other partition, and its recovery was attempted */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     uint64_t recheck_ns;              /* when they next poll repli_rollback_is_checking(), or 0 */
     struct repli_paxos_waiter *reads; /* reads that wait for the undecided value */

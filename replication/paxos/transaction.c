@@ -41,7 +41,7 @@
 #define TRANSACTIONS_MAX 4096u
 /* The number of partitions that may await a majority at once. More would exhaust the acceptors'
  * admission limits and delay other requests. */
-#define OPEN_PARTS_MAX 256u
+#define OPEN_PARTS_MAX 1024u
 #define CHECKS_PER_TIMEOUT 4u /* see arm_deadline() */
 /* A transaction that starts so soon after the previous commit belongs to a series. */
 #define SERIES_GAP_NS UINT64_C(2000000)
@@ -478,7 +478,7 @@ int repli_txn_describe(struct repli_txn *t, struct repli_part *part, bool is_abo
 /* Returns the time that the size of the transaction adds to its timeout. */
 static uint64_t get_extra_time_ns(const struct repli_txn *t)
 {
-    return repli_paxos_scale(t->repl, 4 * repli_paxos_get_allowance_ns(t->total));
+    return repli_paxos_scale(t->repl, 4 * repli_paxos_get_allowance_ns(t->total + t->size_units));
 }
 
 static bool is_preparing(const struct repli_txn *t)

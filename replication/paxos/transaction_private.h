@@ -64,9 +64,11 @@ struct repli_txn {
     struct repli_part *parts;
     struct model_transaction_partition *partitions;
     size_t part_count, total;
-    bool has_all;  /* only partitions of dropped tables are missing */
-    bool is_local; /* majorities are those of LOCAL_SERIAL */
-    int level;     /* consistency level for invariant 6 */
+    size_t
+        size_units; /* the size of a client's writes, as the partitions that would take as long */
+    bool has_all;   /* only partitions of dropped tables are missing */
+    bool is_local;  /* majorities are those of LOCAL_SERIAL */
+    int level;      /* consistency level for invariant 6 */
 
     /* The current phase. Requests are sent to the parts in order. */
     enum repli_txn_phase phase;

@@ -25,8 +25,11 @@
  *    first (vtab/sqlite/write_barrier.h, tests/proc/power_cut_test). */
 #include "vtab/connection/txn.h"
 
+#include <stdio.h>
+
 #include "base/consistency.h"
 #include "model/schema/legacy.h"
+#include "model/schema/sql_definition.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
 #include "vtab/connection/mixed.h"
@@ -166,6 +169,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         link->savepoint_count = 0;
         link->isolation = NODE_ISOLATION_NONE;
         link->has_updated = link->has_cql_write = link->has_guarded_insert = false;
+        link->defers_inserts = false;
         node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
                                                    ? NODE_READS_SEPARATE
                                                    : NODE_READS_TRANSACTION);
@@ -330,22 +334,22 @@ int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err)
     return vtabi_host_retry_while_busy(host, lock_database_files, host->db, err);
 }
 
-/* Returns true if the running statement inserts at most one row, directly into the table. */
-static bool is_single_row_insert(const struct vtabi_table *table)
+/* Returns true if the running statement may insert into a namesake of the table in another
+ * database, whose trigger is running. */
+static bool may_write_namesake(const struct vtabi_table *table)
 {
     sqlite3 *db = table->host->db;
     const char *other;
 
-    /* The statement may insert into a namesake in another database, whose trigger is running. */
     for (int i = 0; (other = vtabi_get_schema_name(db, i)); i++)
         if (sqlite3_stricmp(other, table->schema) != 0 &&
             sqlite3_txn_state(db, other) == SQLITE_TXN_WRITE)
-            return false;
-    return vtabi_table_classify_write(table).is_single_row_insert;
+            return true;
+    return false;
 }
 
-int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsigned *flags,
-                                         struct base_err *err)
+int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int conflict,
+                                         unsigned *flags, struct base_err *err)
 {
     struct vtabi_link *link = table->link;
     sqlite3 *db = table->host->db;
@@ -360,11 +364,25 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsign
         if (vtabi_txn_has_reads(link))
             return refuse_guards_with_transactional(err);
         link->has_guarded_insert = true;
-    } else if (!link->has_updated && is_single_row_insert(table)) {
-        /* The only row is written at once, after which the statement must not fail. */
-        *flags = NODE_INSERT_ONLY_ROW;
-        return vtabi_txn_lock_files(table->host, err);
+        return BASE_OK;
     }
+
+    if (!link->has_updated && !may_write_namesake(table)) {
+        const struct vtabi_write_facts facts = vtabi_table_classify_write(table);
+
+        /* The only row is written at once, after which the statement must not fail. */
+        if (facts.is_single_row_insert) {
+            *flags = NODE_INSERT_ONLY_ROW;
+            return vtabi_txn_lock_files(table->host, err);
+        }
+        link->defers_inserts = facts.is_insert && !facts.has_results && conflict == SQLITE_ABORT &&
+                               node_txn_get_protection(link->session, NULL) == NODE_PROTECT_RECORD;
+    }
+
+    /* A function that the statement calls may have written too. */
+    if (link->defers_inserts && conflict == SQLITE_ABORT && link->joined_count == 1 &&
+        !link->has_cql_write)
+        *flags |= NODE_INSERT_DEFERRABLE;
     return BASE_OK;
 }
 
@@ -709,6 +727,21 @@ static int explain_failed_commit(const struct vtabi_host *host, int rc, struct b
     return rc;
 }
 
+int vtabi_report_duplicate_key(const struct vtabi_table *table, struct base_err *err)
+{
+    const struct model_table *schema = table->binding->table;
+    char names[512] = "";
+    size_t at = 0;
+    for (size_t i = 0; i < schema->partition_key_count + schema->clustering_count; i++) {
+        const struct base_slice name =
+            sql_get_column_name(vtabi_get_declaration(table, &schema->columns[i]));
+        int n = snprintf(names + at, sizeof names - at, "%s%s.%.*s", i ? ", " : "", table->name,
+                         BASE_SLICE_ARG(name));
+        at += n > 0 && (size_t)n < sizeof names - at ? (size_t)n : 0;
+    }
+    return base_err_set(err, BASE_E_CONDITION, "UNIQUE constraint failed: %s", names);
+}
+
 /* Commits the link's writes. It runs when the last joined table gets its xSync. */
 static int commit_link(struct vtabi_link *link, struct base_err *err)
 {
@@ -749,6 +782,10 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
     const int rc = commit_link(link, &err);
+    if (rc == BASE_E_CONDITION && link->defers_inserts && table->wrote) {
+        (void)vtabi_report_status(vtab, vtabi_report_duplicate_key(table, &err), &err);
+        return SQLITE_CONSTRAINT_PRIMARYKEY;
+    }
     return vtabi_report_status(vtab, explain_failed_commit(link->host, rc, &err), &err);
 }
 

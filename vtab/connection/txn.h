@@ -66,9 +66,12 @@ BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_e
 BASE_MUST int vtabi_txn_finish_cql_write(struct vtabi_link *link, struct base_err *err);
 /* Chooses how a conditional INSERT into the bound table is protected from concurrent ones. Returns
  * INVALID if the transaction cannot have the protection that the definition requires. Under
- * last-write-wins, only ON CONFLICT ABORT is protected. */
-BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, unsigned *flags,
-                                                   struct base_err *err);
+ * last-write-wins, only ON CONFLICT ABORT is protected. `conflict` is the result of
+ * sqlite3_vtab_on_conflict(), and *flags receives a set of enum node_insert_flag. */
+BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int conflict,
+                                                   unsigned *flags, struct base_err *err);
+/* Returns CONDITION, with SQLite's message for a primary key of the bound table that exists. */
+int vtabi_report_duplicate_key(const struct vtabi_table *table, struct base_err *err);
 /* Call it before the first write to a table that the current transaction has created. SQLite sends
  * such a table no xBegin, and no xRollbackTo until it has been told of a savepoint, which this
  * function brings about. Returns an SQLite result code. */

@@ -840,6 +840,10 @@ static int advance(struct cursor *c, struct base_err *err)
         else if (BASE_UNLIKELY(c->resume_key.len))
             rc = check_past_resume_key(c, &match, err);
 
+        if (!match && c->link->joined_count && !c->search && !c->ranked && !c->uses_lookups &&
+            sqlite3_get_autocommit(c->link->host->db))
+            node_read_reject_row(get_part(c, 0)->read, &c->row.live);
+
         /* The rows that a scan rejects would exceed the limit on noted values. */
         if (BASE_UNLIKELY(c->notes_values) && (match || vtabi_cursor_looks_up_rows(c)))
             for (size_t i = 0; rc == BASE_OK && i < c->plan.filter_count; i++)

@@ -450,6 +450,7 @@ static const struct vtabi_parsed_write *parse_write(struct vtabi_write_cache *ca
 
     struct base_slice text = base_slice_str(sql);
     *entry = (struct vtabi_parsed_write){.sql = sql, .len = text.len, .has_results = has_results};
+    entry->facts.has_results = has_results;
     parse_head(&text, entry);
     parse_body(&text, entry);
     entry->len -= text.len;

@@ -102,6 +102,7 @@ struct vtabi_write_facts {
     bool is_single_row_insert; /* of one VALUES tuple, or of a SELECT without FROM and UNION */
 
     /* These describe an INSERT that is writing its rows. */
+    bool has_results; /* it returns rows before it commits */
     enum vtabi_source source;
     struct base_slice columns;   /* its list of columns after the "(", or empty */
     struct base_slice returning; /* the text after RETURNING, or empty */

@@ -21,7 +21,6 @@
 #include "vtab/write/write.h"
 
 #include <limits.h>
-#include <stdio.h>
 
 #include "base/consistency.h"
 #include "model/row/cell_times.h"
@@ -359,18 +358,8 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
 /* Returns the constraint error for a primary key that exists, with SQLite's message. */
 static int fail_duplicate_key(struct vtabi_write *w)
 {
-    char names[512] = "";
-    size_t at = 0;
-    for (size_t i = 0; i < w->schema->partition_key_count + w->schema->clustering_count; i++) {
-        const struct base_slice name =
-            sql_get_column_name(vtabi_get_declaration(w->table, &w->schema->columns[i]));
-        int n = snprintf(names + at, sizeof names - at, "%s%s.%.*s", i ? ", " : "", w->table->name,
-                         BASE_SLICE_ARG(name));
-        at += n > 0 && (size_t)n < sizeof names - at ? (size_t)n : 0;
-    }
-    return fail_constraint(
-        w, SQLITE_CONSTRAINT_PRIMARYKEY,
-        base_err_set(w->err, BASE_E_CONDITION, "UNIQUE constraint failed: %s", names));
+    return fail_constraint(w, SQLITE_CONSTRAINT_PRIMARYKEY,
+                           vtabi_report_duplicate_key(w->table, w->err));
 }
 
 /* Returns a constraint error if the row exists. */
@@ -394,7 +383,7 @@ static int submit_if_absent(struct vtabi_write *w)
                                      .consistency = w->consistency,
                                      .local_serial = w->local_serial};
     unsigned flags;
-    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, &flags, w->err));
+    BASE_TRY(vtabi_txn_prepare_conditional_insert(table, w->conflict, &flags, w->err));
     table->wrote = true;
     int rc = node_insert_if_absent(table->link->session, w->schema, &spec, flags, w->err);
     if (rc == BASE_E_CONDITION)
@@ -1068,6 +1057,11 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     table->link->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;
+
+    /* An earlier row whose key exists would have failed first. */
+    if (table->link->defers_inserts && w.insert && rc != BASE_E_CONDITION &&
+        node_txn_has_duplicate(table->link->session))
+        rc = fail_duplicate_key(&w);
     int sqlite_rc = vtabi_report_status(vtab, rc, &err);
     return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
 }
