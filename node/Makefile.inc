@@ -39,6 +39,8 @@ libnode_la_SOURCES = \
 	node/buffer/written_tokens.c \
 	node/checked/checked.c \
 	node/checked/checked_commit.c \
+	node/checked/chunks.c \
+	node/checked/chunks.h \
 	node/checked/held_reads.c \
 	node/checked/held_reads.h \
 	node/checked/read_record.c \

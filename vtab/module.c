@@ -692,7 +692,10 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     int rc = SQLITE_OK;
     if (BASE_UNLIKELY(!table->may_write) && (rc = check_write(table)) == SQLITE_OK)
         rc = vtabi_txn_begin_created(vtab);
-    if (rc == SQLITE_OK && (argc == 1 || table->host->unlogged)) {
+
+    /* Outside BEGIN, the result is the same for all rows. */
+    if (rc == SQLITE_OK && (argc == 1 || table->host->unlogged) &&
+        !(table->wrote && sqlite3_get_autocommit(table->host->db))) {
         struct base_err err;
         base_err_clear(&err);
         rc = vtabi_report_status(vtab, vtabi_mixed_check_write(table->link, argc == 1, &err), &err);

@@ -66,6 +66,7 @@ struct node_write_request {
     struct nodei_txn *txn;
     struct base_buf *current; /* receives the rows that fail a condition; may be NULL */
     bool is_timestamp_given;  /* a standalone store must not redate the mutations */
+    bool may_overlap; /* it is a chunk of unlogged mode whose result can be reported later */
     /* The session sets these for the backend. */
     bool durable; /* from node_backend.check_table */
     struct nodei_order order;

@@ -391,6 +391,7 @@ void nodei_txn_merge_writes(struct node_session *session, size_t len_min)
         nodei_truncate_written_tokens(session, start);
     }
     txn->settled_len = txn->buf.len;
+    txn->run.end = 0;
     base_buf_fini(&merged);
 }
 

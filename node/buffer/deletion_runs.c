@@ -1,9 +1,9 @@
 /* Runs of row deletions (deletion_runs.h).
  *
  * Invariants:
- *  1. A run is the last mutation of the buffer. buffer.c ends it whenever it appends another.
+ *  1. A run is the last mutation of the buffer. buffer.c ends it whenever it appends or merges.
  *  2. A run grows only while nothing else depends on its length or its rows: no savepoint lies at
- *     its end, and the overlay, the written tokens, the written index and the tally lack it.
+ *     its end, and the overlay, the written tokens and the written index lack it.
  *  3. Every read of a transaction that has written updates one of those. The timestamp of a run is
  *     therefore later than the reads that have found its rows.
  *  4. The first row has passed all checks of nodei_write(), which concern only the table and the
@@ -20,8 +20,8 @@ enum { RUN_ROWS_MAX = INT8_MAX }; /* the row count is a varint that must remain 
 void node_begin_deletion_run(struct node_session *session, struct base_slice mutation)
 {
     struct nodei_txn *txn = &session->txn;
-    if (mutation.len == 0 || txn->buf.len < mutation.len || session->unlogged ||
-        !node_is_standalone(session->node))
+    if (mutation.len == 0 || txn->buf.len < mutation.len || node_is_cql_only(session->node) ||
+        (session->unlogged && node_is_standalone(session->node)))
         return;
 
     /* A write to a transactional table may have been given another timestamp. */
@@ -52,7 +52,7 @@ static bool is_run_open(const struct node_session *session)
     const struct nodei_txn *txn = &session->txn;
     const size_t end = txn->run.end;
     return end == txn->buf.len && txn->overlay_upto < end && session->written_tokens.upto < end &&
-           txn->tally.len < end && !txn->written_index && !txn->aborted &&
+           !txn->written_index && !txn->aborted &&
            (!txn->savepoint_count || txn->savepoints[txn->savepoint_count - 1].len < end) &&
            txn->buf.data[txn->run.count_at] < RUN_ROWS_MAX;
 }
@@ -85,6 +85,11 @@ bool node_extend_deletion_run(struct node_session *session, const struct model_t
     buf->data[run->count_at]++;
     run->ckey_at = (size_t)(p - buf->data);
     run->ckey_len = ckey.len;
-    run->end = buf->len = run->ckey_at + ckey.len + row_len;
+    buf->len = run->ckey_at + ckey.len + row_len;
+
+    /* The tally has the run's partition either way. */
+    txn->tally.len = txn->tally.len == run->end ? buf->len : txn->tally.len;
+    txn->tally.checked_count += txn->tally.checked_count > 0;
+    run->end = buf->len;
     return true;
 }

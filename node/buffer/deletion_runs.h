@@ -15,7 +15,8 @@ struct node_session;
 
 /* Lets `mutation` begin a run. It must be the write that node_write_rows() has just accepted, and
  * consist of the tombstone of one row, dated by the clock. Does nothing if it is empty, or unless
- * the transaction of a standalone store has buffered it unchanged. */
+ * the transaction has buffered it unchanged. Plain CQL has no runs, and neither has unlogged mode
+ * in a standalone store. */
 void node_begin_deletion_run(struct node_session *session, struct base_slice mutation);
 
 /* Adds the tombstone of a row of `table` to the transaction's run. `key` is the row's partition key

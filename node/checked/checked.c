@@ -2,6 +2,7 @@
  * the commit checks the record of the partitions that it writes (checked_commit.c). The policy of a
  * transactional table also checks the partitions that are only read (read_validation.c). */
 #include "node/buffer/buffer.h"
+#include "node/checked/chunks.h"
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
@@ -37,6 +38,7 @@ static int open_read(struct node_read *read, struct base_err *err)
 {
     struct node_session *session = read->session;
     bool is_validated;
+    BASE_TRY(nodei_txn_finish_chunk(session, err));
     BASE_TRY(nodei_read_prepare(read, err));
     BASE_TRY(
         nodei_prepare_transactional_access(session, read->table, &read->cmd, &is_validated, err));
@@ -139,7 +141,7 @@ int nodei_check_and_write(struct node_session *session, const struct node_write_
 {
     const bool is_buffer = !write->table, validates = is_buffer && session->checked.validated;
     if (!session->checked.record && !validates)
-        return nodei_txn_send(session, write, err);
+        return nodei_send_blind(session, write, err);
 
     /* Only a standalone store accepts a spill, and that cannot check the record. */
     if (is_buffer && session->txn.spill) {
@@ -161,6 +163,8 @@ static int commit(struct node_session *session, const struct node_write_request 
                   bool is_last, struct base_err *err)
 {
     (void)is_last;
+    BASE_TRY(nodei_finish_chunk(session, err));
+
     /* Invariant 1 of node/session/protocol.c. */
     BASE_ASSERT(!session->serial.txn_state || session->commit);
     return nodei_check_and_write(session, write, err);

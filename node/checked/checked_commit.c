@@ -16,6 +16,7 @@
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
+#include "node/checked/chunks.h"
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
@@ -369,7 +370,13 @@ static int run_transaction(struct commit *c, struct base_err *err)
 
 static int commit_chunk(struct commit *c, struct base_err *err)
 {
-    int rc = run_transaction(c, err);
+    struct nodei_retries retries = {0};
+    int rc;
+
+    /* After these errors nothing has been proposed. */
+    while (((rc = run_transaction(c, err)) == BASE_E_OVERLOADED || rc == BASE_E_BUSY) &&
+           node_session_is_batch_unlogged(c->session) && nodei_await_retry(c->session, &retries))
+        base_err_clear(err);
 
     /* Tombstones or new rows may lie between two neighbours. */
     if (rc == BASE_E_LIMIT && !c->separates_rows) {
@@ -402,7 +409,7 @@ static int commit_chunk(struct commit *c, struct base_err *err)
 int nodei_commit_unchecked(struct node_session *session, const struct node_write_request *write,
                            struct base_err *err)
 {
-    BASE_TRY(nodei_txn_send(session, write, err));
+    BASE_TRY(nodei_send_blind(session, write, err));
     nodei_forget_written(session, write->spec->mutations);
     return BASE_OK;
 }

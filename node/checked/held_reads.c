@@ -48,6 +48,7 @@ int nodei_transact_held(struct node_session *session, struct model_transaction *
     struct nodei_held *held = spec->pauses ? get_held(session) : session->checked.held;
     if (held && base_err_code(&held->failure)) {
         base_err_copy(err, &held->failure);
+        base_err_clear(&held->failure);
         return BASE_E_BUSY;
     }
     spec->pauses &= held != NULL;

@@ -68,7 +68,7 @@ static int copy_entries(const struct nodei_digest_page *from, struct nodei_diges
 
 static int grow(struct nodei_row_digests *set, struct base_err *err)
 {
-    const size_t page_count = set->page_count ? 2 * set->page_count : 1;
+    const size_t page_count = set->page_count < 2 ? set->page_count + 1 : 4 * set->page_count;
     struct nodei_digest_page *pages = calloc(page_count, sizeof *pages);
     size_t count = 0;
     if (!pages)

@@ -25,6 +25,9 @@ BASE_MUST int nodei_write(struct node_session *session, struct node_write_reques
  * owners meanwhile. Only a protocol's `commit` may call this. */
 BASE_MUST int nodei_txn_send(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err);
+/* Waits for the chunk that unlogged mode is still sending, if there is one (node/checked/chunks.h),
+ * and returns its result. */
+BASE_MUST int nodei_txn_finish_chunk(struct node_session *session, struct base_err *err);
 /* Returns true if a write updates counters, and so is not idempotent. `table` is the table of one
  * of its mutations, or NULL for the session's transaction. */
 bool nodei_is_counter_write(const struct node_session *session, const struct model_table *table,

@@ -14,6 +14,7 @@
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
 #include "node/buffer/spill.h"
+#include "node/checked/chunks.h"
 #include "node/checked/read_validation.h"
 #include "node/serial/isolation.h"
 #include "node/session/outcome.h"
@@ -62,11 +63,21 @@ static int report_unlogged_failure(struct node_session *session, int rc, struct 
                : base_err_wrap(err, rc, "in unlogged mode, other writes may remain stored");
 }
 
-/* Commits the writes of the transaction, unless they depend on rows that have changed. `is_last` is
- * false for a chunk in unlogged mode. */
-static int apply_buffer(struct node_session *session, bool is_last, struct base_err *err)
+int nodei_txn_finish_chunk(struct node_session *session, struct base_err *err)
+{
+    if (BASE_LIKELY(!session->checked.chunk))
+        return BASE_OK;
+    return report_unlogged_failure(session, nodei_finish_chunk(session, err), err);
+}
+
+/* Why the buffer is sent. The last two occur only in unlogged mode. */
+enum occasion { AT_COMMIT, BEFORE_REQUEST, WHEN_FULL };
+
+/* Commits the writes of the transaction, unless they depend on rows that have changed. */
+static int apply_buffer(struct node_session *session, enum occasion occasion, struct base_err *err)
 {
     struct nodei_txn *txn = &session->txn;
+    BASE_TRY(nodei_txn_finish_chunk(session, err));
     if (txn->count == 0)
         return BASE_OK;
     if (txn->spill)
@@ -81,10 +92,11 @@ static int apply_buffer(struct node_session *session, bool is_last, struct base_
                                                txn->count > 1};
     const struct node_write_request write = {
         .spec = &spec,
+        .may_overlap = occasion == WHEN_FULL && !txn->savepoint_count,
         .durable = txn->durable,
         .order = {NODEI_ORDER_BY_CLOCK | (txn->needs_empty_table ? NODEI_ORDER_NEEDS_EMPTY : 0),
                   base_slice(txn->given, txn->given_count)}};
-    const int rc = nodei_get_protocol(session)->commit(session, &write, is_last, err);
+    const int rc = nodei_get_protocol(session)->commit(session, &write, occasion == AT_COMMIT, err);
 
     /* The buffer stays only if it may be sent again (invariant 2). */
     if (rc != BASE_OK && txn->counts)
@@ -98,7 +110,7 @@ static int apply_buffer(struct node_session *session, bool is_last, struct base_
 
 int nodei_txn_send_chunk(struct node_session *session, struct base_err *err)
 {
-    return apply_buffer(session, false, err);
+    return apply_buffer(session, BEFORE_REQUEST, err);
 }
 
 /* Writing. */
@@ -169,7 +181,7 @@ static int write_plain(struct node_session *session, struct node_write_request *
         bypasses_buffer = spec->logged || spec->mutations.len > chunk;
         txn->was_raised = false;
         if (bypasses_buffer || txn->buf.len + spec->mutations.len > chunk)
-            BASE_TRY(nodei_txn_send_chunk(session, err));
+            BASE_TRY(apply_buffer(session, bypasses_buffer ? BEFORE_REQUEST : WHEN_FULL, err));
         bypasses_buffer |= txn->was_raised; /* invariant 4 of node/checked/checked_commit.c */
     }
 
@@ -276,6 +288,7 @@ int node_write(struct node_session *session, const struct model_table *table,
 int nodei_transact(struct node_session *session, struct model_transaction *spec,
                    struct base_err *err)
 {
+    BASE_TRY(nodei_txn_finish_chunk(session, err));
     if (session->txn.count)
         return base_err_set(err, BASE_E_INVALID,
                             "CQL BEGIN TRANSACTION is a separate transaction and cannot run after "
@@ -334,7 +347,7 @@ int node_txn_apply(struct node_session *session, struct base_err *err)
     if (rc == BASE_OK)
         rc = nodei_check_not_aborted(session, err);
     if (rc == BASE_OK)
-        rc = apply_buffer(session, true, err);
+        rc = apply_buffer(session, AT_COMMIT, err);
     if (rc == BASE_OK && has_writes)
         atomic_fetch_add_explicit(&session->node->transactions, 1, memory_order_relaxed);
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "commit");
@@ -344,6 +357,7 @@ void node_txn_end(struct node_session *session)
 {
     struct nodei_txn *txn = &session->txn;
     txn->savepoint_count = 0;
+    nodei_discard_chunk(session);
     nodei_txn_discard_writes(session);
     txn->open = txn->aborted = txn->has_given_timestamps = txn->sets_writetime = false;
     txn->needs_empty_table = txn->has_stored_chunk = false;

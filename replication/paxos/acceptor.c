@@ -191,17 +191,6 @@ static void reject_ballot(struct repl *repl, struct repli_paxos_request *request
 
 /* PREPARE. */
 
-/* Finds the highest timestamp in a page. */
-static int find_newest_timestamp(struct base_slice page, int64_t *newest, struct base_err *err)
-{
-    struct model_source *source;
-    int64_t oldest;
-    BASE_TRY(model_page_open_source(page, false, NULL, &source, err));
-    int rc = model_overwrite_find_timestamp_range(source, &oldest, newest, err);
-    source->ops->close(source);
-    return rc;
-}
-
 /* Consumes the result of a store read: the last done ballot, the summary, or a page of rows for the
  * response. The store may call it on a worker thread, so it uses only the request's memory. */
 static int consume(struct repl_store_op *op, struct model_source *source, struct base_err *err)
@@ -213,7 +202,7 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
         model_command_names_rows(op->cmd) ? UINT64_MAX : REPLI_PAXOS_READ_BYTES_MAX, true};
     struct model_page_end end;
     struct base_buf page;
-    int64_t newest = MODEL_TS_NONE;
+    struct model_overwrite_watch watch; /* a tombstone that the page omits still hides writes */
 
     if (request->reading_done_ballot)
         return repli_paxos_get_done_ballot(source, request->cmd.now_s, &request->stored_done_ballot,
@@ -223,19 +212,18 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
                                          request->since_us, &request->arena,
                                          &request->promise.summary, err);
 
+    model_overwrite_watch(&watch, source);
     base_buf_init(&page, REPLI_BODY_SIZE_MAX);
-    int rc =
-        model_page_write_needed(source, &request->cmd, request->gc_before_s, &limits, &page, err);
+    int rc = model_page_write_needed(&watch.source, &request->cmd, request->gc_before_s, &limits,
+                                     &page, err);
     if (rc == BASE_OK && (!model_page_check(base_buf_view(&page), false, &end) || end.more))
         rc = base_err_set(err, BASE_E_LIMIT, REPLI_PAXOS_READ_TOO_LARGE);
-    if (rc == BASE_OK)
-        rc = find_newest_timestamp(base_buf_view(&page), &newest, err);
     if (rc == BASE_OK && request->has_reads)
         rc = base_buf_put_bytes(&request->page, base_buf_view(&page));
 
     request->page_count++;
-    if (newest > request->promise.newest_us)
-        request->promise.newest_us = newest;
+    if (watch.stats.ts_max > request->promise.newest_us)
+        request->promise.newest_us = watch.stats.ts_max;
     if (request->has_reads)
         base_buf_fini(&page);
     else

@@ -20,6 +20,8 @@
 
 #define PART_OVERHEAD_BYTES 4096u
 #define BYTES_PER_UNIT 4096u /* so many bytes of writes take about as long as a partition */
+/* For a smaller footprint, the summaries cost less than the risk of another round trip. */
+#define BRIEF_FROM_BYTES 16384u
 #define UNITS_MAX (2 * MODEL_TRANSACTION_PARTITIONS_MAX)
 #define SMALL_REQUESTS_MAX 32u /* partitions plus reads; more make a transaction large */
 #define ORDINARY_ATTEMPTS 2u   /* after these, a transaction insists */
@@ -79,16 +81,76 @@ static int put_reads(struct repli_txn *t, const struct model_transaction *spec)
     return rc;
 }
 
-/* Sets each part's `footprint` from the writes that the client has declared. Returns INVALID for an
- * undeclared partition. */
-static int put_footprints(struct repli_txn *t, const struct model_transaction *spec)
+/* Returns whether `cmd` selects all the data that `m` overwrites. */
+static bool selects_mutation(const struct model_table *table, const struct model_read *cmd,
+                             struct model_mutation m)
+{
+    const struct model_slices *slices = &cmd->slices;
+    struct base_slice ckey, row;
+    if (cmd->row_keys.len)
+        return false;
+    if (slices->count == 1 &&
+        (table->clustering_count == 0 || !(slices->ranges->lo.len || slices->ranges->hi.len)))
+        return true;
+
+    bool selects = model_deletion_is_none(m.deletion) && m.range_count == 0;
+    while (selects && m.row_count-- > 0)
+        selects =
+            model_mutation_next_row(&m.rows, &ckey, &row) && model_slices_contain(slices, ckey);
+    return selects;
+}
+
+/* Returns whether the transaction reads all the data that it overwrites, and extends no list. Its
+ * summaries are then empty, unless has_recent_rows(). */
+static bool reads_footprint(struct repli_txn *t, const struct model_transaction *spec)
 {
     struct base_reader in = base_reader(spec->footprint);
+    if (spec->footprint_lacks_cells)
+        return false;
+
+    for (size_t i = 0; i < spec->read_count; i++)
+        find_part(t, spec->reads[i].table->id, spec->reads[i].cmd->pkey)->last_read = i + 1;
+
+    while (base_reader_left(&in)) {
+        struct model_mutation m;
+        const struct repli_part *part = next_mutation(t, &in, &m);
+        const struct model_transaction_read *read =
+            part && part->last_read ? &spec->reads[part->last_read - 1] : NULL;
+        if (!read || model_overwrite_extends_list(read->table, &m) ||
+            !selects_mutation(read->table, read->cmd, m))
+            return false;
+    }
+    return true;
+}
+
+/* Returns whether a promise for a written partition has data that is not older than the present. */
+static bool has_recent_rows(const struct repli_txn *t)
+{
+    struct repl *repl = t->repl;
+    const int64_t now_us = repli_date_write(repl, NULL, repl->ports.timestamp(repl->ports.ctx));
+    for (const struct repli_part *part = t->parts; part < t->parts + t->part_count; part++)
+        for (size_t i = 0; part->footprint.len && i < part->round.vote_count; i++)
+            if (repli_vote_has_rows(&part->round.votes[i]) &&
+                part->round.votes[i].promise.newest_us >= now_us)
+                return true;
+    return false;
+}
+
+/* Sets each part's `footprint` from the writes that the client has declared. A brief one has only
+ * the first row, which suffices for an acceptor to admit the write. It requires reads_footprint(),
+ * and is completed if the promises have recent rows. Returns INVALID for an undeclared
+ * partition. */
+static int put_footprints(struct repli_txn *t, const struct model_transaction *spec, bool is_brief)
+{
+    struct base_reader in = base_reader(spec->footprint);
+    t->has_brief_footprints = is_brief;
     while (!spec->keeps_timestamps && base_reader_left(&in)) {
         struct model_mutation m;
         struct repli_part *part = next_mutation(t, &in, &m);
         if (!part)
             return BASE_E_INVALID;
+        if (is_brief && m.row_count > 1)
+            m.row_count = 1;
         BASE_TRY(model_overwrite_make_footprint(
             model_schema_table_by_id(t->repl->schema, m.table_id), &m, spec->footprint_lacks_cells,
             &t->arena, &part->footprint));
@@ -306,7 +368,13 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_retry(t, REPLI_TXN_RETRY_NS);
         return;
     }
-    if (!t->is_renewed && has_ageing_lease(t)) {
+
+    const bool needs_summaries = t->has_brief_footprints && has_recent_rows(t);
+    if (needs_summaries && put_footprints(t, spec, false) != BASE_OK) {
+        repli_txn_fail(t, BASE_E_NOMEM, "out of memory");
+        return;
+    }
+    if (needs_summaries || (!t->is_renewed && has_ageing_lease(t))) {
         renew_promises(t);
         return;
     }
@@ -359,57 +427,6 @@ static struct repli_txn *find_paused(const struct repl *repl, uint64_t hold)
     return t;
 }
 
-/* Returns whether `cmd` selects all the data that `m` overwrites. */
-static bool selects_mutation(const struct model_table *table, const struct model_read *cmd,
-                             struct model_mutation m)
-{
-    const struct model_slices *slices = &cmd->slices;
-    struct base_slice ckey, row;
-    if (cmd->row_keys.len)
-        return false;
-    if (slices->count == 1 &&
-        (table->clustering_count == 0 || !(slices->ranges->lo.len || slices->ranges->hi.len)))
-        return true;
-
-    bool selects = model_deletion_is_none(m.deletion) && m.range_count == 0;
-    while (selects && m.row_count-- > 0)
-        selects =
-            model_mutation_next_row(&m.rows, &ckey, &row) && model_slices_contain(slices, ckey);
-    return selects;
-}
-
-/* Returns whether the promises of `paused` show that the summaries of the client's footprint would
- * be empty: they hold all the data that it overwrites, and that is older than the present. */
-static bool needs_no_summaries(const struct repli_txn *paused, const struct model_transaction *spec)
-{
-    struct repl *repl = paused->repl;
-    const int64_t now_us = repli_date_write(repl, NULL, repl->ports.timestamp(repl->ports.ctx));
-    struct base_reader in = base_reader(spec->footprint);
-    if (spec->footprint_lacks_cells || spec->read_count > SMALL_REQUESTS_MAX)
-        return false;
-
-    while (base_reader_left(&in)) {
-        struct model_mutation m;
-        const struct repli_part *part = next_mutation(paused, &in, &m);
-        if (!part || model_overwrite_extends_list(part->round.table, &m))
-            return false;
-
-        const struct repli_round *r = &part->round;
-        for (size_t i = 0; i < r->vote_count; i++)
-            if (repli_vote_has_rows(&r->votes[i]) && r->votes[i].promise.newest_us >= now_us)
-                return false;
-
-        bool is_read = false;
-        for (size_t i = 0; i < spec->read_count && !is_read; i++)
-            is_read =
-                find_part(paused, spec->reads[i].table->id, spec->reads[i].cmd->pkey) == part &&
-                selects_mutation(r->table, spec->reads[i].cmd, m);
-        if (!is_read)
-            return false;
-    }
-    return true;
-}
-
 /* Returns whether the promises and rows of `paused` are all that `t` would obtain. */
 static bool has_same_requests(const struct repli_txn *t, const struct repli_txn *paused)
 {
@@ -430,7 +447,7 @@ static int resume(struct repli_txn *paused, const struct model_transaction *spec
 {
     for (size_t i = 0; i < paused->part_count; i++)
         paused->parts[i].footprint = (struct base_slice){0};
-    BASE_TRY(put_footprints(paused, spec));
+    BASE_TRY(put_footprints(paused, spec, true));
 
     for (struct repli_part *part = paused->parts; part < paused->parts + paused->part_count; part++)
         part->round.has_summaries = part->footprint.len > 0;
@@ -468,7 +485,8 @@ static int add_parts(struct repli_txn *t, const struct model_transaction *spec)
         BASE_TRY(repli_txn_add_part(t, t->partitions[i]));
 
     BASE_TRY(put_reads(t, spec));
-    return put_footprints(t, spec);
+    return put_footprints(t, spec,
+                          spec->footprint.len >= BRIEF_FROM_BYTES && reads_footprint(t, spec));
 }
 
 /* Validates and admits a client's transaction, and creates its state in *out. */
@@ -515,8 +533,8 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
 {
     struct repl *repl = t->repl;
     const struct model_transaction *spec = client->spec;
-    const bool resumes = paused && has_same_requests(t, paused) &&
-                         needs_no_summaries(paused, spec) && resume(paused, spec) == BASE_OK;
+    const bool resumes = paused && has_same_requests(t, paused) && reads_footprint(t, spec) &&
+                         resume(paused, spec) == BASE_OK;
     if (resumes) {
         repli_txn_end(t, BASE_OK);
         t = paused;

@@ -599,8 +599,7 @@ void repli_round_next_ballot(struct repl *repl, struct repli_round *round);
 /* These send PREPARE or ACCEPT to the live replicas. `flags` are REPLI_PREPARE_ flags, and
  * `read_spec` holds the encoded conditions or read commands. `on_response` is called before they
  * return, and may close the round. On NOMEM nothing was sent. */
-BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round,
-                                  struct base_arena *arena, unsigned flags,
+BASE_MUST int repli_round_prepare(struct repl *repl, struct repli_round *round, unsigned flags,
                                   struct base_slice read_spec, struct base_slice mutation);
 BASE_MUST int repli_round_send_value(struct repl *repl, struct repli_round *round,
                                      enum repl_verb verb, struct base_slice value);

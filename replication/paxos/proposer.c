@@ -266,7 +266,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
     }
 
     repli_round_next_ballot(repl, &p->round);
-    if (repli_round_prepare(repl, &p->round, &p->arena,
+    if (repli_round_prepare(repl, &p->round,
                             (p->deep ? REPLI_PREPARE_DEEP : 0u) |
                                 (p->waits ? REPLI_PREPARE_WAITS : 0u) |
                                 (p->write ? REPLI_PREPARE_SUMMARY : 0u),
@@ -407,8 +407,8 @@ static void confirm_promises(struct repl *repl, struct repli_proposal *p, struct
     p->phase = PHASE_CONFIRM;
     if (base_arena_copy(&p->arena, current, &p->current) != BASE_OK ||
         make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) != BASE_OK ||
-        repli_round_prepare(repl, &p->round, &p->arena, REPLI_PREPARE_CONFIRM,
-                            (struct base_slice){0}, empty) != BASE_OK)
+        repli_round_prepare(repl, &p->round, REPLI_PREPARE_CONFIRM, (struct base_slice){0},
+                            empty) != BASE_OK)
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
 }
 

@@ -489,15 +489,15 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
     r->on_response(repl, r);
 }
 
-int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_arena *arena,
-                        unsigned flags, struct base_slice read_spec, struct base_slice mutation)
+int repli_round_prepare(struct repl *repl, struct repli_round *r, unsigned flags,
+                        struct base_slice read_spec, struct base_slice mutation)
 {
     struct base_buf body;
 
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     r->has_rows = read_spec.len > 0;
 
-    base_buf_init_in_arena(&body, arena, SIZE_MAX / 2);
+    base_buf_init(&body, SIZE_MAX / 2);
     base_buf_add_le64(&body, r->ballot);
     base_buf_add_le64(&body, r->previous_ballot);
     base_buf_add_u8(&body, (uint8_t)flags);
@@ -509,10 +509,12 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, struct base_ar
     }
     base_buf_add_bytes(&body, read_spec);
     base_buf_add_slice(&body, mutation);
-    BASE_TRY(base_buf_end(&body));
 
-    send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
-    return BASE_OK;
+    const int rc = base_buf_end(&body);
+    if (rc == BASE_OK)
+        send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL);
+    base_buf_fini(&body);
+    return rc;
 }
 
 int repli_round_send_value(struct repl *repl, struct repli_round *r, enum repl_verb verb,

@@ -39,9 +39,10 @@
 #include "ring/members.h"
 
 #define TRANSACTIONS_MAX 4096u
-/* The number of partitions that may await a majority at once. More would exhaust the acceptors'
- * admission limits and delay other requests. */
-#define OPEN_PARTS_MAX 1024u
+/* The bytes of requests that may await a majority at once, of which each part counts for at least
+ * PART_BYTES_MIN. More would exhaust the acceptors' admission limits and delay other requests. */
+#define OPEN_BYTES_MAX ((size_t)4 << 20)
+#define PART_BYTES_MIN ((size_t)4 << 10)
 #define CHECKS_PER_TIMEOUT 4u /* see arm_deadline() */
 /* A transaction that starts so soon after the previous commit belongs to a series. */
 #define SERIES_GAP_NS UINT64_C(2000000)
@@ -379,7 +380,7 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
 /* Commits after every part has been accepted: responds to the client and writes the mutations. */
 static void commit(struct repl *repl, struct repli_txn *t)
 {
-    BASE_ASSERT(t->open_count == 0 && t->next_part == t->part_count); /* invariant 1 */
+    BASE_ASSERT(t->open_bytes == 0 && t->next_part == t->part_count); /* invariant 1 */
     repli_txn_pause_point(t, "transaction-accepted");
     stop_rounds(t);
     leave_queues(t);
@@ -539,9 +540,18 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     r->rank = t->rank;
     r->since_us = t->since_us;
     return repli_round_prepare(
-        repl, r, &t->arena, flags,
+        repl, r, flags,
         flags & REPLI_PREPARE_READS ? base_buf_view(&part->read_spec) : (struct base_slice){0},
         flags & REPLI_PREPARE_SUMMARY ? part->footprint : part->empty_mutation);
+}
+
+/* Returns what the part's request in the current phase counts for in OPEN_BYTES_MAX. */
+static size_t get_request_size(const struct repli_txn *t, const struct repli_part *part)
+{
+    const size_t len = t->phase == PHASE_PREPARE  ? part->read_spec.len + part->footprint.len
+                       : t->phase == PHASE_ACCEPT ? part->value.len
+                                                  : 0;
+    return len > PART_BYTES_MIN ? len : PART_BYTES_MIN;
 }
 
 /* Returns the next part that needs a request and may have it now, or NULL. */
@@ -555,9 +565,9 @@ static struct repli_part *take_next_part(struct repli_txn *t)
 
     while (t->next_part < t->part_count && !t->parts[t->next_part].is_contacted)
         t->next_part++;
-    if (t->next_part == t->part_count || t->open_count == OPEN_PARTS_MAX)
+    if (t->next_part == t->part_count || t->open_bytes >= OPEN_BYTES_MAX)
         return NULL;
-    t->open_count++;
+    t->open_bytes += get_request_size(t, &t->parts[t->next_part]);
     return &t->parts[t->next_part++];
 }
 
@@ -610,7 +620,7 @@ static void advance(struct repl *repl, struct repli_txn *t)
         repli_txn_fail(t, rc, "out of memory");
     else if (t->failed)
         on_rejected(repl, t);
-    else if (t->open_count > 0)
+    else if (t->open_bytes > 0)
         return;
     else if (t->phase == PHASE_PREPARE)
         repli_txn_on_promised(t);
@@ -691,7 +701,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
         repeat_request(t, part);
     } else if (is_agreed) {
         part->agreed_ns = repli_now(repl);
-        t->open_count--;
+        t->open_bytes -= get_request_size(t, part);
     } else if (may_insist(t, part)) {
         repeat_request(t, part);
     } else {
@@ -704,7 +714,7 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
 {
     struct repl *repl = t->repl;
     t->phase = phase;
-    t->next_part = t->open_count = 0;
+    t->next_part = t->open_bytes = 0;
     t->repeated = t->failed = NULL;
     repli_timer_disarm(repl, &t->split_timer);
 

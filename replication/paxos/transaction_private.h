@@ -37,6 +37,7 @@ struct repli_part {
     struct base_slice empty_mutation, value;
     struct base_buf read_spec; /* the encoded read commands, in the transaction's arena */
     size_t opened_reads;       /* counts them while their rows are being opened */
+    size_t last_read;          /* 1 + the index of the last of them among the client's, or 0 */
     /* A mutation that covers what the transaction may write in this partition. The acceptors
      * summarize the timestamps of the data that it would overwrite. Empty if unknown. */
     struct base_slice footprint;
@@ -78,20 +79,21 @@ struct repli_txn {
     bool insists;                /* a rejected PREPARE is repeated in its partition alone */
     int64_t since_us;            /* for the summaries; it precedes the time of the commit */
     size_t next_part;            /* the index of the first part that has not been considered */
-    size_t open_count;           /* parts that were sent a request and have no majority yet */
+    size_t open_bytes;           /* of the requests that were sent and have no majority yet */
     struct repli_part *repeated; /* the open parts that need another request */
     struct repli_part *failed;   /* a part that cannot get a majority, or NULL */
     unsigned busy;               /* send loops in progress; after the commit, a reference count */
 
-    unsigned attempts;     /* begun for the client */
-    bool is_being_written; /* the latest write of its mutations has started */
-    bool is_in_series;     /* it began right after a commit, and no partition is contended */
-    bool is_renewed;       /* the current attempt has renewed its promises */
-    bool may_be_accepted;  /* some acceptor may have accepted a part */
-    bool is_final;         /* it has taken effect, or never will */
-    bool is_committed;     /* the current round has found all parts, or a written one */
-    bool is_conclusive;    /* is_resolution_conclusive() in the current round */
-    bool is_aborted;       /* it certainly has not committed, so it may be retried */
+    unsigned attempts;         /* begun for the client */
+    bool has_brief_footprints; /* each names only one row; see put_footprints() */
+    bool is_being_written;     /* the latest write of its mutations has started */
+    bool is_in_series;         /* it began right after a commit, and no partition is contended */
+    bool is_renewed;           /* the current attempt has renewed its promises */
+    bool may_be_accepted;      /* some acceptor may have accepted a part */
+    bool is_final;             /* it has taken effect, or never will */
+    bool is_committed;         /* the current round has found all parts, or a written one */
+    bool is_conclusive;        /* is_resolution_conclusive() in the current round */
+    bool is_aborted;           /* it certainly has not committed, so it may be retried */
 
     uint64_t timeout_ns; /* of a request that does not wait for rivals */
     /* A proposal that begins by `propose_by_ns` postpones the deadline, so that it can finish. */

@@ -80,6 +80,14 @@ BASE_MUST int model_overwrite_apply(struct base_slice mutation, const struct mod
                                     struct base_arena *arena, struct base_slice *out,
                                     struct base_err *err);
 
+/* A source that passes on the items of another, and collects their timestamps. It yields no batches
+ * and need not be closed. */
+struct model_overwrite_watch {
+    struct model_source source, *watched;
+    struct model_row_stats stats; /* only `ts_min` and `ts_max` include range tombstones */
+};
+void model_overwrite_watch(struct model_overwrite_watch *watch, struct model_source *watched);
+
 /* Reads `source` to its end and sets the least and the greatest timestamp in it, or INT64_MAX and
  * MODEL_TS_NONE if it is empty. Returns CORRUPT or the error of the source. */
 BASE_MUST int model_overwrite_find_timestamp_range(struct model_source *source, int64_t *oldest,

@@ -89,31 +89,62 @@ static bool add_timestamps(const struct model_item *item, struct model_row_stats
     return true;
 }
 
+static int watch_timestamps(struct model_overwrite_watch *watch, struct model_item item,
+                            struct base_err *err)
+{
+    return add_timestamps(&item, &watch->stats)
+               ? BASE_OK
+               : base_err_set(err, BASE_E_CORRUPT, "read timestamps: a row is corrupt");
+}
+
+static int watch_partition(struct model_source *source, struct model_partition *out,
+                           struct base_err *err)
+{
+    struct model_overwrite_watch *w = BASE_CONTAINER(source, struct model_overwrite_watch, source);
+    BASE_TRY(w->watched->ops->partition(w->watched, out, err));
+    if (!out->pkey.len)
+        return BASE_OK;
+
+    if (out->static_row.len)
+        BASE_TRY(watch_timestamps(
+            w, (struct model_item){.kind = MODEL_ITEM_ROW, .row = out->static_row}, err));
+    return watch_timestamps(
+        w, (struct model_item){.kind = MODEL_ITEM_MARKER, .before = out->deletion}, err);
+}
+
+static int watch_item(struct model_source *source, struct model_item *out, struct base_err *err)
+{
+    struct model_overwrite_watch *w = BASE_CONTAINER(source, struct model_overwrite_watch, source);
+    BASE_TRY(w->watched->ops->next(w->watched, out, err));
+    return watch_timestamps(w, *out, err);
+}
+
+void model_overwrite_watch(struct model_overwrite_watch *watch, struct model_source *watched)
+{
+    static const struct model_source_ops ops = {.partition = watch_partition, .next = watch_item};
+    *watch = (struct model_overwrite_watch){{&ops}, watched, MODEL_ROW_STATS_INIT};
+}
+
 int model_overwrite_find_timestamp_range(struct model_source *source, int64_t *oldest,
                                          int64_t *newest, struct base_err *err)
 {
-    struct model_row_stats stats = MODEL_ROW_STATS_INIT;
+    struct model_overwrite_watch watch;
     struct model_partition partition;
-    bool is_valid = true;
     int rc;
 
-    while ((rc = source->ops->partition(source, &partition, err)) == BASE_OK &&
+    model_overwrite_watch(&watch, source);
+    while ((rc = watch_partition(&watch.source, &partition, err)) == BASE_OK &&
            partition.pkey.len) {
-        struct model_item item = {.kind = MODEL_ITEM_MARKER, .before = partition.deletion};
-        is_valid &= !partition.static_row.len || model_row_stats(partition.static_row, &stats);
-        while (rc == BASE_OK && item.kind != MODEL_ITEM_END) {
-            is_valid &= add_timestamps(&item, &stats);
-            rc = source->ops->next(source, &item, err);
-        }
+        for (struct model_item item = {.kind = MODEL_ITEM_ROW};
+             rc == BASE_OK && item.kind != MODEL_ITEM_END;)
+            rc = watch_item(&watch.source, &item, err);
         if (rc != BASE_OK)
             break;
     }
 
-    *oldest = stats.ts_min;
-    *newest = stats.ts_max;
-    return rc != BASE_OK || is_valid
-               ? rc
-               : base_err_set(err, BASE_E_CORRUPT, "read timestamps: a row is corrupt");
+    *oldest = watch.stats.ts_min;
+    *newest = watch.stats.ts_max;
+    return rc;
 }
 
 /* Building the summary. */

@@ -1,0 +1,187 @@
+/* The chunks of unlogged mode (chunks.h). Every backend's write blocks, so a chunk that overlaps
+ * with the session's work has a thread and an internal session of its own.
+ *
+ * Invariants:
+ *  1. A session has at most one unfinished chunk, and finishes it before it reads or commits.
+ *  2. Until the thread is joined, the session touches only `is_cancelled` and `ended`. */
+#include "node/checked/chunks.h"
+
+#include <semaphore.h>
+#include <time.h>
+
+#include "model/row/mutation.h"
+#include "node/backend/backend.h"
+#include "node/client.h"
+#include "node/core/core.h"
+#include "node/os/host.h"
+#include "node/session/session.h"
+
+#define POLL_NS 10000000L /* an interrupt is noticed after so long; also the first delay */
+#define DELAY_MAX_NS UINT64_C(1000000000)
+#define PATIENCE_TIMEOUTS 15
+#define STACK_BYTES ((size_t)1 << 20)
+
+struct nodei_chunk {
+    struct node_session *sender;
+    struct model_write spec; /* holds a reference to its bytes */
+    pthread_t thread;
+    bool has_thread;
+    atomic_bool is_cancelled;
+    sem_t ended; /* is posted once `rc` and `err` are set */
+    int rc;
+    struct base_err err;
+};
+
+bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries)
+{
+    const struct node *node = session->node;
+    const uint64_t now_ns = base_clock_mono(node->clock).ns;
+    if (!retries->end_ns)
+        retries->end_ns = now_ns + PATIENCE_TIMEOUTS * node->settings.write_request_timeout_ns;
+    if (retries->delay_ns < DELAY_MAX_NS / 2)
+        retries->delay_ns = 2 * retries->delay_ns + POLL_NS;
+
+    for (uint64_t waited_ns = 0; now_ns < retries->end_ns && !nodei_interrupted(session);
+         waited_ns += POLL_NS) {
+        if (waited_ns >= retries->delay_ns)
+            return true;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    }
+    return false;
+}
+
+/* Sends an idempotent write until it succeeds, or fails for another reason than load. An error that
+ * leaves the outcome open takes precedence over later ones. */
+static int send_with_retries(struct node_session *session, const struct node_write_request *write,
+                             struct base_err *err)
+{
+    struct nodei_retries retries = {0};
+    int rc = nodei_txn_send(session, write, err), last = rc;
+
+    while ((last == BASE_E_OVERLOADED || last == BASE_E_TIMEOUT || last == BASE_E_UNKNOWN) &&
+           nodei_await_retry(session, &retries)) {
+        struct base_err again = {0};
+        last = nodei_txn_send(session, write, &again);
+        if (last == BASE_OK || rc == BASE_E_OVERLOADED) {
+            rc = last;
+            base_err_copy(err, &again);
+        }
+    }
+    return rc;
+}
+
+static bool is_cancelled(void *chunk)
+{
+    return atomic_load(&((struct nodei_chunk *)chunk)->is_cancelled);
+}
+
+static void *run_chunk(void *arg)
+{
+    struct nodei_chunk *c = arg;
+    const struct node_write_request write = {.spec = &c->spec, .durable = true};
+    c->rc = send_with_retries(c->sender, &write, &c->err);
+    sem_post(&c->ended);
+    return NULL;
+}
+
+/* Begins to send a copy of `spec`. Returns false if resources are lacking. */
+static bool start_chunk(struct node_session *session, const struct model_write *spec)
+{
+    struct nodei_chunk *c = session->checked.chunk = calloc(1, sizeof *c);
+    struct base_buf bytes;
+    if (!c)
+        return false;
+
+    sem_init(&c->ended, 0, 0);
+    base_buf_init_shared(&bytes, SIZE_MAX / 2);
+    if (base_buf_put_slice(&bytes, spec->mutations) == BASE_OK &&
+        node_session_internal_new(session->node, &c->sender, NULL) == BASE_OK) {
+        c->spec = *spec;
+        c->spec.mutations = base_buf_view(&bytes);
+        c->spec.bytes = base_buf_share(&bytes);
+        c->sender->policy = session->policy;
+        c->sender->interrupted = is_cancelled;
+        c->sender->interrupt_ctx = c;
+        c->has_thread = node_thread_start(&c->thread, "ringlet-chunk", STACK_BYTES, run_chunk, c,
+                                          NULL) == BASE_OK;
+    }
+
+    base_buf_fini(&bytes);
+    if (!c->has_thread)
+        nodei_discard_chunk(session);
+    return session->checked.chunk != NULL;
+}
+
+int nodei_send_blind(struct node_session *session, const struct node_write_request *write,
+                     struct base_err *err)
+{
+    const struct node *node = session->node;
+    const struct nodei_txn *txn = &session->txn;
+    BASE_ASSERT(!session->checked.chunk); /* invariant 1 */
+
+    /* The node dates a write to a transactional table again each time. */
+    if (write->table || !node_session_is_batch_unlogged(session) || txn->counts ||
+        txn->tally.transactional || txn->spill)
+        return nodei_txn_send(session, write, err);
+
+    /* The backend of a data directory may change at any time. */
+    if (write->may_overlap && (node->coordinator_only || node->foreign) &&
+        start_chunk(session, write->spec))
+        return BASE_OK;
+    return send_with_retries(session, write, err);
+}
+
+/* Waits until the chunk's thread has ended, and passes an interrupt on to it. */
+static void join_thread(struct node_session *session, struct nodei_chunk *c)
+{
+    for (struct timespec until; sem_trywait(&c->ended) != 0;) {
+        if (!is_cancelled(c) && nodei_interrupted(session))
+            atomic_store(&c->is_cancelled, true);
+
+        clock_gettime(CLOCK_REALTIME, &until);
+        until.tv_sec += (until.tv_nsec + POLL_NS) / 1000000000;
+        until.tv_nsec = (until.tv_nsec + POLL_NS) % 1000000000;
+        if (sem_timedwait(&c->ended, &until) == 0)
+            break;
+    }
+
+    pthread_join(c->thread, NULL);
+    c->has_thread = false;
+}
+
+int nodei_finish_chunk(struct node_session *session, struct base_err *err)
+{
+    struct nodei_chunk *c = session->checked.chunk;
+    if (BASE_LIKELY(!c))
+        return BASE_OK;
+
+    if (c->has_thread) {
+        join_thread(session, c);
+    } else {
+        base_err_clear(&c->err);
+        c->rc = send_with_retries(
+            session, &(struct node_write_request){.spec = &c->spec, .durable = true}, &c->err);
+    }
+
+    if (c->rc != BASE_OK) {
+        base_err_copy(err, &c->err);
+        return c->rc;
+    }
+    nodei_discard_chunk(session);
+    return BASE_OK;
+}
+
+void nodei_discard_chunk(struct node_session *session)
+{
+    struct nodei_chunk *c = session->checked.chunk;
+    session->checked.chunk = NULL;
+    if (!c || node_is_forked(session->node))
+        return;
+
+    if (c->has_thread)
+        join_thread(session, c);
+    node_session_internal_free(c->sender);
+    base_shared_release(c->spec.bytes);
+    sem_destroy(&c->ended);
+    free(c);
+}

@@ -1,0 +1,32 @@
+/* The chunks in which unlogged mode writes to a cluster (docs/decisions/0166). A chunk that meets a
+ * busy cluster is sent again, and a blind one can travel while the session builds the next. All
+ * functions run on the session's thread. */
+#ifndef NODE_CHECKED_CHUNKS_H
+#define NODE_CHECKED_CHUNKS_H
+
+#include "base/bytes.h"
+
+struct node_session;
+struct node_write_request;
+
+/* The repetitions of one chunk. Zero it before the first attempt. */
+struct nodei_retries {
+    uint64_t end_ns;   /* the monotonic time after which no attempt begins */
+    uint64_t delay_ns; /* before the latest attempt */
+};
+/* Waits before the next attempt, a little longer each time, and returns true. Returns false if the
+ * session is interrupted, or has been trying for 15 times write_request_timeout. */
+bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries);
+
+/* Like nodei_txn_send(), but repeats an unlogged write that is idempotent while the cluster is
+ * overloaded or too slow. If write->may_overlap is set, it may instead return OK at once, and leave
+ * the result to nodei_finish_chunk(). No earlier chunk may be unfinished. */
+BASE_MUST int nodei_send_blind(struct node_session *session, const struct node_write_request *write,
+                               struct base_err *err);
+/* Waits for the session's unfinished chunk, if it has one, and returns its result. A chunk that has
+ * failed remains unfinished, and each later call sends it again. */
+BASE_MUST int nodei_finish_chunk(struct node_session *session, struct base_err *err);
+/* Waits for the unfinished chunk, if there is one, and frees it whatever its result. */
+void nodei_discard_chunk(struct node_session *session);
+
+#endif
