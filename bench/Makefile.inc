@@ -19,6 +19,8 @@ EXTRA_DIST += \
 	bench/local_cluster.py \
 	bench/memory \
 	bench/neighbourbench \
+	bench/bulk_workloads \
+	bench/delayed_servers.py \
 	bench/network_workloads \
 	bench/new_process \
 	bench/ordinary_tables \

@@ -102,6 +102,7 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/header.h \
 	vtab/sqlite/peek.c \
 	vtab/sqlite/peek.h \
+	vtab/sqlite/row_counts.h \
 	vtab/sqlite/slow_line.c \
 	vtab/sqlite/slow_line.h \
 	vtab/sqlite/statement.c \

@@ -3,7 +3,7 @@
 #ifndef VTAB_EXTENSION_H
 #define VTAB_EXTENSION_H
 
-#include <stdint.h>
+#include "vtab/sqlite/row_counts.h"
 
 struct sqlite3;
 struct sqlite3_api_routines;
@@ -22,13 +22,6 @@ const char *vtab_describe_error(struct sqlite3 *db);
 /* Sets the keyspace of the table definitions that name none and are not stored in a file. The name
  * must outlive the connection, which must have the extension. */
 void vtab_imply_keyspace(struct sqlite3 *db, const char *keyspace);
-
-/* The rows of partitioned tables that a connection has processed. Any thread may load the counts.
- * Only the thread that uses the connection may change them, for example to reset them. */
-struct vtab_row_counts {
-    _Atomic uint64_t read;    /* by cursors, including rows that a filter then rejects */
-    _Atomic uint64_t written; /* inserted, updated or deleted, whether or not they are committed */
-};
 
 /* Returns the counts of a connection that has the extension. They live as long as it does. */
 struct vtab_row_counts *vtab_get_row_counts(struct sqlite3 *db);

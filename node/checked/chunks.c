@@ -58,7 +58,9 @@ static int send_with_retries(struct node_session *session, const struct node_wri
     struct nodei_retries retries = {0};
     int rc = nodei_txn_send(session, write, err), last = rc;
 
-    while ((last == BASE_E_OVERLOADED || last == BASE_E_TIMEOUT || last == BASE_E_UNKNOWN) &&
+    /* Replicas that have been too slow to respond may then count as down for a while. */
+    while ((last == BASE_E_OVERLOADED || last == BASE_E_TIMEOUT || last == BASE_E_UNKNOWN ||
+            (last == BASE_E_UNAVAILABLE && rc != last)) &&
            nodei_await_retry(session, &retries)) {
         struct base_err again = {0};
         last = nodei_txn_send(session, write, &again);

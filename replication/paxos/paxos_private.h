@@ -161,11 +161,10 @@ struct repli_instance {
     /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and
      * do not try to resolve it. */
     uint64_t fresh_until_ns;
-    uint64_t
-        allowance_ns; /* of the part's transaction; 0 unless that has other partitions or is large */
-    uint64_t lease_ns; /* that the latest promise was asked for, or 0 */
-    bool recovering;   /* a recovery round that this acceptor started is running */
-    bool is_overdue;   /* the value concerns no other partition, and its recovery was attempted */
+    uint64_t allowance_ns; /* of the part's transaction; 0 if that is one small part */
+    uint64_t lease_ns;     /* that the latest promise was asked for, or 0 */
+    bool recovering;       /* a recovery round that this acceptor started is running */
+    bool is_overdue; /* the value concerns no other partition, and its recovery was attempted */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     uint64_t recheck_ns;              /* when they next poll repli_rollback_is_checking(), or 0 */
     struct repli_paxos_waiter *reads; /* reads that wait for the undecided value */

@@ -87,6 +87,7 @@ slow_script_tests += \
 	tests/proc/bank_test \
 	tests/proc/bootstrap_test \
 	tests/proc/checked_commits_test \
+	tests/proc/many_rows_test \
 	tests/proc/constraints_test \
 	tests/proc/rebuild_test \
 	tests/proc/cluster_cli_test \

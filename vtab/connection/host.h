@@ -11,9 +11,9 @@
 
 #include "node/client.h"
 #include "node/serial/isolation.h"
-#include "vtab/extension.h"
 #include "vtab/sqlite/boundary.h"
 #include "vtab/sqlite/grouping.h"
+#include "vtab/sqlite/row_counts.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/sqlite/value.h"
 #include "vtab/sqlite/write_barrier.h"

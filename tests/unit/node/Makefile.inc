@@ -1,5 +1,6 @@
 # The unit tests of node/.
 c_tests += \
+	tests/unit/node/checked/row_digests_test \
 	tests/unit/node/cluster/cluster_test \
 	tests/unit/node/cluster/pools_test \
 	tests/unit/node/cluster/read_admission_test \
