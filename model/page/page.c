@@ -137,6 +137,19 @@ static bool can_end_partition(const struct validator *c)
     return !c->in_partition || (c->has_content && model_deletion_is_none(c->open));
 }
 
+/* Works like model_row_check(), but needs no call for a row with one timestamp and short values. */
+static inline bool is_valid_row(struct base_slice row)
+{
+    struct model_cells it;
+    struct base_slice value;
+    bool is_plain = model_cells_begin_plain(row, &it) && it.row_ts != MODEL_TS_NONE;
+
+    /* A cell begins with the difference between its column and the previous one. */
+    while (is_plain && base_reader_left(&it.reader))
+        is_plain = *it.reader.next && model_cells_next_plain(&it, &value) && value.len;
+    return BASE_LIKELY(is_plain) || model_row_check(row);
+}
+
 /* Validates a partition record and makes it the current partition. */
 static bool check_partition(struct validator *c, const struct record *record)
 {
@@ -162,7 +175,7 @@ static bool check_item(struct validator *c, const struct record *record)
     c->ckey = record->ckey;
     c->has_content = true;
     if (record->tag == MODEL_PAGE_ROW)
-        return model_row_check(record->row);
+        return is_valid_row(record->row);
     struct model_deletion closed = c->reversed ? record->after : record->before;
     if (model_deletion_equal(record->before, record->after) ||
         !model_deletion_equal(closed, c->open))
@@ -171,15 +184,23 @@ static bool check_item(struct validator *c, const struct record *record)
     return true;
 }
 
-/* Works like model_pkey_is_valid(), but needs no call for a key of up to eight nonzero bytes. */
+/* Works like model_pkey_is_valid(), but needs no call for a key of moderate length. */
 static inline bool is_valid_pkey(struct base_slice pkey)
 {
-    const uint64_t ones = UINT64_C(0x0101010101010101);
-    if (pkey.len < 11 || pkey.len > 18 || base_get_be16(pkey.data + pkey.len - 2) != 1)
+    if (pkey.len < 11 || pkey.len > MODEL_PKEY_LEN_MAX ||
+        base_get_be16(pkey.data + pkey.len - 2) != 1)
         return model_pkey_is_valid(pkey);
 
-    const uint64_t bytes = base_get_le64(pkey.data + pkey.len - 10);
-    return BASE_LIKELY(!((bytes - ones) & ~bytes & ones << 7)) || model_pkey_is_valid(pkey);
+    /* Each zero before the terminator must be followed by 0xFF. The first word may overlap the
+     * token, which can only cause a needless call. */
+    uint64_t unescaped = 0;
+    for (size_t end = pkey.len - 2; end > 8; end -= 8) {
+        const uint64_t low = UINT64_C(0x7f7f7f7f7f7f7f7f),
+                       bytes = base_get_le64(pkey.data + end - 8),
+                       next = base_get_le64(pkey.data + end - 7);
+        unescaped |= ~(((bytes & low) + low) | bytes) & (((~next & low) + low) | ~next) & ~low;
+    }
+    return BASE_LIKELY(!unescaped) || model_pkey_is_valid(pkey);
 }
 
 /* Accepts the following partitions as long as they are evidently valid, each up to its first row.
@@ -195,9 +216,7 @@ __attribute__((noinline)) static void pass_plain_partitions(struct validator *c,
     while (get_partition_record(&ahead, 0, &pkey) && is_valid_pkey(pkey) &&
            token < base_get_be64(pkey.data) && get_row_record(&ahead, &ckey, &row) &&
            model_ckey_is_valid(ckey, true)) {
-        const bool is_bare = row.len == MODEL_ROW_HEAD_LEN && row.data[0] == MODEL_ROW_LIVENESS &&
-                             (int64_t)base_get_le64(row.data + 1) != MODEL_TS_NONE;
-        if (!is_bare && !model_row_check(row))
+        if (!is_valid_row(row))
             return;
 
         token = base_get_be64(pkey.data);

@@ -476,3 +476,46 @@ TEST(delta_restores_its_page)
     base_buf_fini(&second);
     base_buf_fini(&delta);
 }
+
+/* Returns whether a page is accepted whose second partition has this key and row. */
+static bool is_accepted(struct base_slice pkey, struct base_slice row)
+{
+    static const uint8_t first[11] = {[8] = 'k', [10] = 1}, bare[9] = {MODEL_ROW_LIVENESS, 1};
+    struct model_page_end end = {0};
+    struct base_buf page;
+    base_buf_init(&page, 1 << 10);
+
+    for (int i = 0; i < 2; i++) {
+        ck_assert(!model_page_put_partition(&page, i ? pkey : base_slice(first, sizeof first),
+                                            (struct base_slice){0}));
+        ck_assert(!model_page_put_row(&page, lib_ckey(0), i ? row : base_slice(bare, sizeof bare)));
+    }
+    ck_assert(!model_page_put_end(&page, &end));
+
+    const bool is_valid = model_page_check(base_buf_view(&page), false, &end);
+    base_buf_fini(&page);
+    return is_valid;
+}
+
+/* Two adjacent bytes take every combination of the values that have a meaning. */
+TEST(shortcuts_agree_with_the_full_validation)
+{
+    static const uint8_t values[] = {0, 1, 0x7f, 0x80, 0xff};
+    static const uint8_t plain[] = {MODEL_ROW_LIVENESS, 1, [9] = 1, 0, 1, 'a', 1, 0, 1, 'b'};
+
+    for (size_t len = 11; len < 32; len++)
+        for (size_t at = 1; at + 1 < len; at++)
+            for (size_t i = 0; i < 25; i++) {
+                uint8_t key[32], row[sizeof plain];
+                memset(key, 'k', len);
+                base_put_be16(key + len - 2, 1);
+                memcpy(row, plain, sizeof row);
+                key[at] = row[at % sizeof row] = values[i / 5];
+                key[at + 1] = row[(at + 1) % sizeof row] = values[i % 5];
+
+                const struct base_slice pkey = {key, len}, changed = {row, sizeof row};
+                const bool is_valid = model_pkey_is_valid(pkey);
+                ck_assert(is_accepted(pkey, base_slice(plain, sizeof plain)) == is_valid);
+                ck_assert(is_accepted(pkey, changed) == (is_valid && model_row_check(changed)));
+            }
+}
