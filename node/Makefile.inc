@@ -21,6 +21,8 @@ libnode_la_SOURCES = \
 	node/backend/relay.h \
 	node/backend/remote_txn.c \
 	node/backend/remote_txn.h \
+	node/backend/segments.c \
+	node/backend/segments.h \
 	node/backend/state.h \
 	node/backend/store_views.c \
 	node/buffer/buffer.c \

@@ -120,5 +120,6 @@ const struct node_backend driveri_relayed_backend = {
     .transact = node_relay_transact,
     .read = node_relay_read,
     .relay = driveri_relay,
+    .abandon_relayed = driveri_abandon_relayed,
     .call_leader = node_relay_call_leader,
 };

@@ -492,6 +492,7 @@ const char *driveri_get_keyspace(const struct node_session *session);
 extern const struct node_backend driveri_backend, driveri_relayed_backend;
 BASE_MUST int driveri_relay(struct node_session *session, struct node_relay_call *call,
                             struct base_err *err);
+void driveri_abandon_relayed(struct node_session *session, void *sent);
 BASE_MUST int driveri_check_durability(struct node_session *session, struct base_err *err);
 BASE_MUST int driveri_discover_table(struct node_session *session, const char *keyspace,
                                      const char *name, struct base_err *err);

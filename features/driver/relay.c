@@ -101,7 +101,8 @@ static int build_statement(struct driveri_client *f, const struct node_relay_cal
     return base_err_explain(err, s->rc, "request");
 }
 
-/* Sends the request until a node responds, as far as call->effect allows. */
+/* Sends the request until a node responds, as far as call->effect allows, or only once if
+ * call->only_sends is set. */
 static int exchange(struct driveri_client *f, struct node_session *session,
                     struct node_relay_call *call, const struct driveri_statement *s,
                     struct base_arena *arena, struct response *out, struct base_err *err)
@@ -119,9 +120,11 @@ static int exchange(struct driveri_client *f, struct node_session *session,
 
     for (int tries = 0; rc == BASE_E_CLOSED && tries < (options.once ? 1 : DRIVER_TRIES_MAX);
          tries++) {
-        struct driveri_pooled *conn;
+        struct driveri_pooled *conn = call->sent;
         struct driver_reply reply = {0};
-        if ((rc = driveri_send(f, s, &options, &conn, err)) != BASE_OK)
+        rc = conn ? BASE_OK : driveri_send(f, s, &options, &conn, err);
+        call->sent = call->only_sends ? conn : NULL;
+        if (rc != BASE_OK || call->only_sends)
             break;
 
         rc = driveri_receive(f, conn, s, &options, arena, &reply, err);
@@ -162,4 +165,10 @@ int driveri_relay(struct node_session *session, struct node_relay_call *call, st
     base_arena_fini(&arena);
     driveri_statement_fini(&s);
     return needs_schema ? schema_rc : rc;
+}
+
+/* The release closes the connection, because its request is in flight. */
+void driveri_abandon_relayed(struct node_session *session, void *sent)
+{
+    driveri_connection_release(node_session_node(session)->foreign, sent);
 }

@@ -22,6 +22,7 @@ struct cql_prepared;
 struct lsm_spill;
 struct node_relay_call;
 struct nodei_recorder;
+struct nodei_segments;
 struct nodei_txn;
 
 /* The row stream of a read. Zero it before first use. When the read ends, the backend's
@@ -195,6 +196,8 @@ struct node_backend {
      * schema is then at least as new as the response. NULL if the server is no Ringlet node that
      * serves a role. */
     int (*relay)(struct node_session *session, struct node_relay_call *call, struct base_err *err);
+    /* Gives up a request that is in flight (node_relay_call.sent). Goes with `relay`. */
+    void (*abandon_relayed)(struct node_session *session, void *sent);
     /* Returns INVALID if `write` cannot express this conditional write. NULL if it always can. */
     int (*check_conditional)(struct node_session *session, const struct model_write *spec,
                              struct base_err *err);
@@ -279,6 +282,18 @@ struct node_pages {
     bool is_early;
     struct base_err failure;
     struct node_pages *next_in_group; /* see struct nodei_read_group */
+    /* The backend's command if the read may be continued in segments, and otherwise NULL. `take`
+     * then sets the end position of each page that is not the last, which is valid as long as the
+     * page. */
+    const struct model_read *cmd;
+    struct base_slice end_pkey, end_ckey;
+    /* Starts a read like `whole`, which has been closed, but with the keys of `cmd`, and does not
+     * wait. `whole` and `cmd` outlive it. Returns NULL if memory is exhausted. */
+    struct node_pages *(*open_segment)(struct node_pages *whole, const struct model_read *cmd);
+    size_t segments_max; /* how many of these may be in flight at once (segments.h) */
+    /* The rows are recorded one by one, but a segment may transfer them in columnar blocks. */
+    bool allows_blocks;
+    struct nodei_segments *segments; /* if not NULL, these supply the pages */
 };
 void node_pages_init(struct node_pages *pages, const struct node_pages_ops *ops);
 /* Resets the state for a new read whose first page has been requested. */

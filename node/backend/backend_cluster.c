@@ -13,7 +13,8 @@
  *     the session waits for any read.
  *  6. A grouped read is "extra" if the session already has READS_AHEAD open reads. Its first page
  *     is limited to LAST_PAGE_BYTES, and it is repeated once if it finds a node overloaded.
- *  7. From its second page on, a read without a limit fetches one page ahead of its consumer. */
+ *  7. From its second page on, a read without a limit fetches one page ahead of its consumer. A
+ *     segment of a scan (segments.h) does so from its first page on. */
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <unistd.h>
@@ -21,6 +22,7 @@
 #include "model/schema/change.h"
 #include "net/net.h"
 #include "node/backend/backends.h"
+#include "node/backend/segments.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/location.h"
@@ -31,7 +33,7 @@
 #include "replication/replication.h"
 
 #define INTERRUPT_POLL_NS 20000000L
-#define PAGE_ROWS 5000
+#define PAGE_ROWS NODEI_FIRST_PAGE_ROWS
 #define BLOCK_PAGE_ROWS 32000 /* after a page that had much of its data in columnar blocks */
 #define NARROW_ROW_BYTES 48   /* the same applies after a page of a scan with smaller rows */
 #define READS_AHEAD 16
@@ -539,7 +541,8 @@ static void run_next_page_task(struct net_task *task)
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, next_task);
     const bool is_narrow = p->cmd.takes_batches && !p->cmd.pkey.len && !p->cmd.filter_count &&
                            p->read.page.len < p->read.page_rows_max * NARROW_ROW_BYTES;
-    if (p->read.page_rows_max >= PAGE_ROWS || p->cmd.filter_count)
+    if (p->read.page_rows_max != NODEI_SEGMENT_PAGE_ROWS &&
+        (p->read.page_rows_max >= PAGE_ROWS || p->cmd.filter_count))
         p->read.page_rows_max =
             p->read.block_rows > PAGE_ROWS / 4 * 3 || is_narrow ? BLOCK_PAGE_ROWS : PAGE_ROWS;
     repl_read_next(p->cluster->repl, &p->read);
@@ -627,6 +630,8 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
 
     *page = p->read.page;
     *more = p->read.more;
+    pages->end_pkey = p->read.end_pkey;
+    pages->end_ckey = p->read.end_ckey;
     const int rc = nodei_copy_error(&p->read.outcome, err);
     if (++p->taken_count > 1 && *more && p->may_fetch_ahead)
         fetch_ahead(p, page);
@@ -679,6 +684,27 @@ static struct cluster_pages *pages_new(struct node_session *session)
     return p;
 }
 
+static struct node_pages *open_segment(struct node_pages *pages, const struct model_read *cmd)
+{
+    const struct cluster_pages *whole = cluster_pages_of(pages);
+    struct cluster_pages *p = pages_new(whole->session);
+    if (!p)
+        return NULL;
+
+    p->cmd = *cmd;
+    p->read.table = whole->read.table;
+    p->read.timeout_ns = whole->read.timeout_ns;
+    p->read.replica = whole->read.replica;
+    p->read.consistency = whole->read.consistency;
+    p->read.page_rows_max = NODEI_SEGMENT_PAGE_ROWS;
+    p->taken_count = 1; /* invariant 7 */
+    p->open = p->may_fetch_ahead = true;
+
+    node_pages_begin(&p->pages, false);
+    request_first_page(p);
+    return &p->pages;
+}
+
 /* Requests the first page without waiting for it. The consumer enforces the limits of `cmd`; here
  * they only determine how much is fetched. */
 static int open_pages(struct node_session *session, const struct model_table *table,
@@ -716,6 +742,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (p->is_extra && cmd->size_bytes_max > LAST_PAGE_BYTES)
         p->cmd.size_bytes_max = LAST_PAGE_BYTES;
 
+    p->pages.cmd = nodei_read_is_unlimited(cmd) ? &p->cmd : NULL;
+    p->pages.open_segment = open_segment;
+    p->pages.segments_max = NODEI_SEGMENTS_MAX;
     p->taken_count = 0;
     p->may_fetch_ahead = cmd->row_limit == UINT64_MAX;
     p->is_fetching_ahead = false;

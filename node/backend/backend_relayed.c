@@ -1,10 +1,14 @@
-/* The client's side of relayed requests (relay.h). Every call blocks until its response arrives, so
- * a session has no request in flight between calls.
+/* The client's side of relayed requests (relay.h). Every call blocks until its response arrives.
+ * Only the later pages of a long read are in flight between calls.
  *
  * Invariants:
  *  1. A read that has been opened waits in session->backend.read_group. The first page that is
  *     needed is fetched together with those of the other waiting reads.
- *  2. No read waits while the session writes, so no read sees a write that followed it. */
+ *  2. No read waits while the session writes, so no first page shows a write that followed
+ *     the opening of its read.
+ *  3. From its second page on, a read without a limit requests one page ahead of its consumer. A
+ *     segment of a scan (segments.h) does so from the start. Each such request has a connection of
+ *     its own. If it cannot be sent, the page is requested when it is needed. */
 #include "node/backend/relay.h"
 
 #include "base/consistency.h"
@@ -14,14 +18,15 @@
 #include "model/type/key.h"
 #include "node/backend/backends.h"
 #include "node/backend/remote_txn.h"
+#include "node/backend/segments.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/write_checks.h"
 
 /* These sizes are those of backend_cluster.c. */
 enum {
-    PAGE_ROWS = 5000,
-    BLOCK_PAGE_ROWS = 32000,
+    PAGE_ROWS = NODEI_FIRST_PAGE_ROWS,
+    LONG_PAGE_ROWS = 32000,
     SMALL_PAGE_BYTES = 64 << 10,
     LARGE_READS_MAX = 16
 };
@@ -43,6 +48,8 @@ struct relayed_pages {
     struct model_command command; /* for the next page */
     uint8_t head[2];              /* the consistency level and the replica */
     bool is_waiting;              /* invariant 1 */
+    bool fetches_ahead;           /* invariant 3 */
+    void *sent;                   /* the request for the next page, if that is in flight */
     struct base_buf result;       /* its part of a response; empty until that has arrived */
     struct base_buf after;        /* the position after which the next page starts */
     uint32_t *columns;            /* storage for the columns of a projected command */
@@ -73,8 +80,10 @@ static int put_request(const struct relayed_pages *p, struct base_buf *scratch,
     return base_buf_end(out);
 }
 
-/* Sends one request for the next pages of `count` reads, and sets their results. */
-static int fetch_pages(struct relayed_pages *const *all, size_t count, struct base_err *err)
+/* Sends one request for the next pages of `count` reads, unless it is in flight already, and sets
+ * their results. If `waits` is false, only sends the request, which must be for one read. */
+static int fetch_pages(struct relayed_pages *const *all, size_t count, bool waits,
+                       struct base_err *err)
 {
     struct node_session *session = all[0]->session;
     struct base_buf request, response;
@@ -92,9 +101,12 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, struct ba
                                    .keyspace = all[0]->table->keyspace,
                                    .pkey = all[0]->command.cmd.pkey,
                                    .consistency = all[0]->head[0],
-                                   .response = count > 1 ? &response : &all[0]->result};
+                                   .sent = all[0]->sent,
+                                   .only_sends = !waits,
+                                   .response = count > 1 || !waits ? &response : &all[0]->result};
     if (rc == BASE_OK)
         rc = session->node->backend->relay(session, &call, err);
+    all[0]->sent = call.sent;
 
     struct base_reader in = base_reader(base_buf_view(&response));
     for (size_t i = 0; rc == BASE_OK && count > 1 && i < count; i++) {
@@ -128,7 +140,7 @@ static int fetch_waiting(struct node_session *session, struct base_err *err)
     if (!group->first)
         group->last = NULL;
 
-    const int rc = fetch_pages(all, count, err);
+    const int rc = fetch_pages(all, count, true, err);
     for (size_t i = 0; i < count; i++) {
         nodei_group_note_result(group, all[i]->table->id,
                                 all[i]->result.len && all[i]->result.len < SMALL_PAGE_BYTES);
@@ -175,10 +187,18 @@ static int advance_command(struct relayed_pages *p, const struct model_page_end 
     p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
     p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
     p->command.rank.count = 0;
+    p->pages.end_pkey = p->command.after_pkey;
+    p->pages.end_ckey = p->command.after_ckey;
+
     if (p->command.limits.rows_max < PAGE_ROWS / 2)
         p->command.limits.rows_max *= 2;
-    else if (p->command.blocks)
-        p->command.limits.rows_max = BLOCK_PAGE_ROWS;
+    else if (p->command.limits.rows_max < LONG_PAGE_ROWS &&
+             (p->command.blocks || nodei_read_is_unlimited(&p->needs)))
+        p->command.limits.rows_max = LONG_PAGE_ROWS;
+
+    if (p->fetches_ahead)
+        (void)fetch_pages(&p, 1, false, NULL);
+    p->fetches_ahead = nodei_read_is_unlimited(&p->needs);
     return BASE_OK;
 }
 
@@ -204,7 +224,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
         base_err_clear(err);
     }
     if (!p->result.len)
-        BASE_TRY(fetch_pages(&p, 1, err));
+        BASE_TRY(fetch_pages(&p, 1, true, err));
 
     struct base_reader in = base_reader(base_buf_view(&p->result));
     struct model_page_end end;
@@ -228,6 +248,10 @@ static void close_pages(struct node_pages *pages)
 {
     struct relayed_pages *p = relayed_pages_of(pages);
     struct nodei_read_group *group = &p->session->backend.read_group;
+
+    if (p->sent)
+        p->session->node->backend->abandon_relayed(p->session, p->sent);
+    p->sent = NULL;
 
     /* A connection keeps many closed reads, which must not each retain a large page. */
     if (p->result.cap > SMALL_PAGE_BYTES)
@@ -264,6 +288,28 @@ static struct relayed_pages *new_pages(struct node_session *session)
     base_buf_init(&p->result, SIZE_MAX / 2);
     base_buf_init(&p->after, SIZE_MAX / 2);
     return p;
+}
+
+static struct node_pages *open_segment(struct node_pages *pages, const struct model_read *cmd)
+{
+    const struct relayed_pages *whole = relayed_pages_of(pages);
+    struct relayed_pages *p = new_pages(whole->session);
+    if (!p)
+        return NULL;
+
+    p->table = whole->table;
+    p->needs = whole->needs;
+    memcpy(p->head, whole->head, sizeof p->head);
+    p->command = whole->command;
+    p->command.cmd = *cmd;
+    p->command.after_pkey = p->command.after_ckey = (struct base_slice){0};
+    p->command.limits.rows_max = NODEI_SEGMENT_PAGE_ROWS;
+    p->command.blocks = model_command_choose_blocks(&p->command, p->table);
+    p->fetches_ahead = true;
+
+    node_pages_begin(&p->pages, false);
+    (void)fetch_pages(&p, 1, false, NULL);
+    return &p->pages;
 }
 
 /* Implements node_pages_open_fn. The reader enforces the limits and the filters of `cmd`; here they
@@ -306,6 +352,10 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->command.blocks = model_command_choose_blocks(&p->command, table);
 
     base_buf_reset(&p->result);
+    p->pages.cmd = nodei_read_is_unlimited(cmd) ? &p->command.cmd : NULL;
+    p->pages.open_segment = open_segment;
+    p->pages.segments_max = 6; /* each needs a connection */
+    p->fetches_ahead = false;
     p->is_waiting = true;
     nodei_group_add(&session->backend.read_group, &p->pages);
     node_pages_begin(&p->pages, cmd->reversed);

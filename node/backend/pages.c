@@ -10,6 +10,7 @@
 #include "model/page/page.h"
 #include "model/row/read.h"
 #include "node/backend/backends.h"
+#include "node/backend/segments.h"
 #include "node/buffer/buffer.h"
 #include "node/checked/read_record.h"
 #include "node/client.h"
@@ -27,8 +28,12 @@ static void drop_page(struct node_pages *pages)
 static int request_page(struct node_pages *pages, struct base_err *err)
 {
     BASE_ASSERT(!pages->is_page_requested);
+    if (!pages->segments)
+        pages->segments = nodei_segments_new(pages);
+    pages->cmd = NULL; /* the backend may already be fetching ahead of any later page */
     drop_page(pages);
-    int rc = pages->ops->request_next(pages, err);
+
+    int rc = pages->segments ? BASE_OK : pages->ops->request_next(pages, err);
     pages->is_page_requested = rc == BASE_OK;
     return rc;
 }
@@ -37,7 +42,9 @@ static int request_page(struct node_pages *pages, struct base_err *err)
 static int receive_page(struct node_pages *pages, struct base_err *err)
 {
     BASE_ASSERT(pages->is_page_requested && !pages->page);
-    const int rc = pages->ops->take(pages, &pages->bytes, &pages->more, err);
+    const int rc = pages->segments
+                       ? nodei_segments_take(pages->segments, &pages->bytes, &pages->more, err)
+                       : pages->ops->take(pages, &pages->bytes, &pages->more, err);
     pages->is_page_requested = rc == BASE_E_INTERRUPTED;
     if (rc != BASE_OK)
         pages->bytes.len = 0;
@@ -71,7 +78,7 @@ static int take_page(struct node_pages *pages, struct base_err *err)
         rc = node_check_table_intact(pages->node, pages->table, pages->epoch, err);
     pages->is_first_page &= rc != BASE_OK;
     if (rc == BASE_OK && pages->recorder)
-        rc = nodei_recorder_add_page(pages->recorder, page, err);
+        rc = nodei_recorder_add_page(pages->recorder, page, pages->segments != NULL, err);
     return rc == BASE_OK ? model_page_open_source(page, pages->reversed, NULL, &pages->page, err)
                          : rc;
 }
@@ -188,6 +195,8 @@ static void pages_close(struct model_source *src)
 {
     struct node_pages *pages = BASE_CONTAINER(src, struct node_pages, source);
     drop_page(pages);
+    nodei_segments_free(pages->segments);
+    pages->segments = NULL;
     pages->ops->close(pages);
     pages->is_page_requested = false;
 }
@@ -289,6 +298,8 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
         stream->pages->epoch = cmd->epoch;
         stream->pages->dead = (struct model_dead_counts){0};
         stream->pages->recorder = stream->recorder;
+        stream->pages->allows_blocks = stream->recorder && !own && !stream->raw && !table->view &&
+                                       !model_table_has_counters(table);
         return open_merge(stream, cmd, own, err);
     }
 

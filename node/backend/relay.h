@@ -64,6 +64,11 @@ struct node_relay_call {
     uint64_t wait_ns; /* is added to the timeout */
     /* On entry, the node to prefer, or 0. On return, the node that has responded. */
     size_t coordinator;
+    /* If `only_sends` is set, a HARMLESS request is sent without waiting, and `sent` becomes its
+     * handle. A second call for the same request takes the handle from `sent` and receives the
+     * response. A handle that is left in `sent` must be passed to node_backend.abandon_relayed. */
+    bool only_sends;
+    void *sent;
     struct base_buf *response; /* its contents are replaced by the body */
 };
 

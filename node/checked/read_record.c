@@ -561,9 +561,11 @@ uint64_t node_trail_get_version(const struct node_trail *trail)
     return trail ? trail->version : 0;
 }
 
-int nodei_recorder_add_page(struct nodei_recorder *r, struct base_slice page, struct base_err *err)
+int nodei_recorder_add_page(struct nodei_recorder *r, struct base_slice page, bool is_long,
+                            struct base_err *err)
 {
-    if (get_destination(r) || !r->trail || (page.len > 2 * TRAIL_BYTES && !r->may_read_ahead))
+    if (get_destination(r) || !r->trail ||
+        (page.len > 2 * TRAIL_BYTES && !r->may_read_ahead && !is_long))
         return BASE_OK;
 
     struct base_buf *pages = r->trail->pages;

@@ -49,9 +49,10 @@ struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
                                          struct model_source *stored);
 /* Implements node_read_reject_row(). */
 void nodei_recorder_reject(struct nodei_recorder *recorder, struct base_slice ckey);
-/* Must be called with each page of the source. Returns NOMEM on failure. */
+/* Must be called with each page of the source. Returns NOMEM on failure. `is_long`
+ * is set for the page of a segment, which may be large although its rows are not. */
 BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
-                                      struct base_err *err);
+                                      bool is_long, struct base_err *err);
 
 /* Records that the row is absent, without reading it. If it exists, the commit that writes it
  * returns CONDITION. `ckey` must not be empty. Returns CONDITION if the transaction has already

@@ -13,7 +13,7 @@
 #include "node/session/session.h"
 
 enum {
-    PAGE_ROWS_MAX = 32000,
+    PAGE_ROWS_MAX = 96000,
     /* A page is not extended by another of the coordinator after this many bytes or so long. */
     FULL_PAGE_BYTES = 512 << 10,
     FULL_PAGE_US = 200000,
@@ -49,6 +49,10 @@ static int copy_live_rows(struct page *p)
         .purge = {.now_s = cmd->now_s, .gc_before_s = INT64_MIN, .purgeable_ts = INT64_MIN}};
     struct model_source *page, *source;
     struct base_err *err = &p->read.err;
+
+    /* A buffer that grows in an arena is copied each time. A failure here shows again below. */
+    if (!p->bytes.len)
+        (void)!base_buf_reserve(&p->bytes, p->read.page->bytes.len);
 
     BASE_TRY(model_page_open_source(p->read.page->bytes, cmd->reversed, NULL, &page, err));
     BASE_TRY(model_merge_open(&page, 1, &options, &source, err));

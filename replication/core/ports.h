@@ -639,6 +639,8 @@ struct repl_transaction {
     void *ctx;
 };
 
+#define REPL_LONG_PAGE_ROWS 32000 /* see repl_read.page_rows_max */
+
 /* A paged read. `cmd`, the memory it points to, and `table` must remain valid until
  * repl_read_close(), so the caller must hold the table's schema snapshot. `done` may be called
  * before repl_read_start() or repl_read_next() returns. */
@@ -651,7 +653,9 @@ struct repl_read {
     const struct model_table *table;
     int consistency;
     uint64_t timeout_ns; /* per page; 0 uses the configured timeout */
-    /* Live rows wanted in the next page. The page may have fewer, or a few more. */
+    /* Live rows wanted in the next page. The page may have fewer, or a few more. If
+     * this exceeds REPL_LONG_PAGE_ROWS, a page of a token range may have three times the usual
+     * bytes. */
     uint64_t page_rows_max;
     void (*done)(struct repl_read *read);
     struct repl_outcome outcome;

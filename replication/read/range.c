@@ -106,7 +106,8 @@ static void skip_unlisted_tokens(struct repli_range *range)
 static uint64_t get_page_bytes(const struct repli_range *range)
 {
     const bool is_large = range->cmd->row_keys.len && range->rows_wanted == UINT64_MAX;
-    return is_large ? MODEL_SEARCH_PAGE_BYTES : range->repl->config.page_size_bytes;
+    const uint64_t factor = range->read->page_rows_max > REPL_LONG_PAGE_ROWS ? 3 : 1;
+    return is_large ? MODEL_SEARCH_PAGE_BYTES : factor * range->repl->config.page_size_bytes;
 }
 
 struct repli_range *repli_range_new(struct repl *repl, const struct repl_read *read,

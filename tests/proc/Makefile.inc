@@ -117,6 +117,7 @@ slow_script_tests += \
 	tests/proc/connecting_test \
 	tests/proc/late_commit_test \
 	tests/proc/push_target_test \
+	tests/proc/scans_test \
 	tests/proc/serializable_test \
 	tests/proc/left_out_test \
 	tests/proc/lookups_test \

@@ -16,6 +16,7 @@ c_tests += \
 	tests/unit/node/query/tracing_test \
 	tests/unit/node/backend/conditional_test \
 	tests/unit/node/backend/counters_test \
+	tests/unit/node/backend/segments_test \
 	tests/unit/node/session/index_test \
 	tests/unit/node/session/session_test \
 	tests/unit/node/serial/transaction_test \
