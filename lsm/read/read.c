@@ -516,7 +516,8 @@ struct table_view {
     bool is_latest_version;
 };
 
-/* The merge covers all of the table's data, so it may purge the tombstones before `gc_before_s`. */
+/* The merge covers all of the table's data, so it may purge the tombstones before `gc_before_s`.
+ * One that is dated in the future would still hide a new write, so a writer must learn of it. */
 static inline void set_merge_options(struct lsmi_read *s, const struct model_read *cmd,
                                      bool keep_tombstones, int64_t gc_before_s)
 {
@@ -525,7 +526,9 @@ static inline void set_merge_options(struct lsmi_read *s, const struct model_rea
         .keep_tombstones = keep_tombstones,
         .purge = {.now_s = cmd->now_s,
                   .gc_before_s = gc_before_s,
-                  .purgeable_ts = INT64_MAX,
+                  .purgeable_ts = keep_tombstones && cmd->now_s < INT64_MAX / 1000000
+                                      ? cmd->now_s * 1000000
+                                      : INT64_MAX,
                   .live_only = !keep_tombstones},
         .tombstones = cmd->tombstones,
         .dead = &s->dead,

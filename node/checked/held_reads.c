@@ -2,8 +2,8 @@
  *
  * The first read of a statement gets its rows with the promise if it names them, so the usual
  * statement takes two round trips. Any other read could be large or end early. It only takes the
- * promise, and is then a plain read. Each new promise renews the earlier ones. The reads of a group
- * take theirs in one request, before any of them starts. */
+ * promise, and is then a plain read. Each new promise renews the earlier ones. A backend may start the first read of a
+ * group at once. The others take their promises in one request, before any of them starts. */
 #include "node/checked/held_reads.h"
 
 #include "base/consistency.h"
@@ -218,7 +218,7 @@ int nodei_hold_partition(struct node_session *session, const struct model_table 
     const bool is_small = model_command_names_rows(cmd) ||
                           (table->clustering_count == 0 && cmd->slices.count == 1 &&
                            !cmd->slices.ranges->lo.len && !cmd->slices.ranges->hi.len);
-    const bool is_grouped = session->backend.read_group.is_open;
+    const bool is_grouped = session->backend.read_group.is_open && session->open_reads;
     const bool has_rows = held && held->count == 0 && is_small && !is_grouped &&
                           !cmd->row_keys.len && !cmd->tombstones && session->txn.count == 0;
     if (!held || add_read(held, cmd, has_rows) != BASE_OK)

@@ -343,7 +343,8 @@ int node_read_next(struct node_read *read, struct model_live_row *row, struct ba
 
 void node_read_reject_row(struct node_read *read, const struct model_live_row *row)
 {
-    if (read->recorder)
+    /* A merge with the transaction's writes takes stored rows ahead of the reader. */
+    if (read->recorder && !read->stream.txn && !read->has_page)
         nodei_recorder_reject(read->recorder, row->ckey);
 }
 

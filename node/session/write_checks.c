@@ -280,9 +280,11 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
         tally.transactional = tally.transactional || walk.table->options.transactional;
         count_partition(checks, &tally, &walk.mutation);
     }
-    if (backend->check_available)
+
+    /* A chunk waits for a stalled cluster, so an unlogged load does not fail for that here. */
+    if (backend->check_available && !session->txn.has_stored_chunk)
         rc = check_replicas(&walk, backend, &tally, consistency, err);
-    else
+    else if (!backend->check_available)
         /* The backend is a standalone store, so no cluster limit applies. An earlier backend may
          * have set one, before this process became the owner of the data directory. */
         checks->cluster_size_max = 0;
