@@ -9,6 +9,7 @@ import tempfile
 import time
 import zlib
 
+from bulk import SAME_ERROR
 from script import CONTENTS, DEFINE, DISCONNECT, EXPIRE, FEED, INDEX, NEXT, NODETOOL, ORDERED, QUERIES, REOPEN
 from script import OUTAGE, SESSION, SUBSET, WRITE
 from strict import MAY_REFUSE_FORM
@@ -304,6 +305,8 @@ class Harness:
         expected, expected_error = self.reference.execute(index, step.reference, step.parameters)
         if (error is None) != (expected_error is None):
             raise Difference("success", error or "succeeded", expected_error or "succeeded")
+        if error != expected_error and SAME_ERROR in step.ringlet:
+            raise Difference("error", error, expected_error)
         if self.ringlet.in_transaction(index) != self.in_transaction(index):
             raise Difference("open transaction", self.ringlet.in_transaction(index), self.in_transaction(index))
         if error:
