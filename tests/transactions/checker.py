@@ -10,7 +10,7 @@ from liveness import check_errors
 from rules import apply_rule_1, apply_rule_2
 from serial import check_order
 from statements import Generator
-from tables import TABLES
+from tables import ALL_TABLES, BULK, TABLES
 
 KEYS_PER_BASE = 10  # more than any table has partitions
 
@@ -28,10 +28,14 @@ class Checker:
         self.state = None  # the rows of each table, if they are known
         self.initial_rows, self.history = {}, []  # of the current round
 
-    def run(self, seed, rounds, is_stepped, has_faults=False, kind=Client):
+    def run(self, seed, rounds, is_stepped, has_faults=False, kind=Client, is_bulk=False):
         """Runs rounds with new clients of the class `kind`. Raises Violation.
 
-        If the run `is_stepped`, one statement runs at a time, in an order that depends only on the seed."""
+        If the run `is_stepped`, one statement runs at a time, in an order that depends only on the seed. If it
+        `is_bulk`, every round uses the bulk table."""
+        self.is_bulk = is_bulk
+        if is_bulk and BULK not in (self.state or ()):
+            self.state = None
         self.rng = fixture.make_random("checker", seed)
         self.target.start_clients(waits=not is_stepped, kind=kind)
         self.has_stepped_faults = has_faults and is_stepped
@@ -61,16 +65,18 @@ class Checker:
         while self.state is None:
             self.populate()
 
-        generator = self.begin_round(self.rng.sample(TABLES, self.rng.choice((1, 1, 2, 2, 3))))
+        tables = self.rng.sample(TABLES, self.rng.choice((1, 1, 2, 2, 3)))
+        generator = self.begin_round([BULK, *tables[2:]] if self.is_bulk else tables)
         clients = self.rng.sample(self.target.clients, self.rng.randint(2, len(self.target.clients)))
         schedule({client: [generator.transaction() for _ in range(self.rng.randint(1, 5))] for client in clients})
         self.end_round(generator)
 
     def populate(self):
         self.base += KEYS_PER_BASE
-        self.state = dict.fromkeys(TABLES, ())
+        tables = ALL_TABLES if self.is_bulk else TABLES
+        self.state = dict.fromkeys(tables, ())
 
-        generator = self.begin_round(TABLES)
+        generator = self.begin_round(tables)
         has_committed = self.run_alone(generator.populate())
         self.end_round(generator)
         if not has_committed:

@@ -7,7 +7,7 @@ import collections
 import dataclasses
 import typing
 
-from tables import ANCHOR, BALLAST, CLUSTERING, TRANSACTION_SIZE_MAX
+from tables import ANCHOR, BALLAST, BULK, BULK_CLUSTERING, CLUSTERING, TRANSACTION_SIZE_MAX
 
 # A result is a list of rows, a number of changed rows, or one of these.
 CONSTRAINT = "constraint failed"
@@ -72,9 +72,10 @@ def insert_into(table, source, conflict=""):
     return f"INSERT {conflict}INTO {table}({table.key}, v, w) {source}"
 
 
-def as_upsert(table, insert):
-    """Returns the equivalent of one of Ringlet's INSERTs, which merges its values into an existing row."""
-    if insert.startswith("INSERT OR"):
+def as_upsert(table, insert, is_cql=False):
+    """Returns the equivalent of one of Ringlet's INSERTs, which merges its values into an existing row.
+    CQL ignores ON CONFLICT ABORT."""
+    if insert.startswith("INSERT OR") or (table.is_bulk and not is_cql):
         return insert
     merges = (f"{column} = coalesce(excluded.{column}, {column})" for column in "vw" + "s" * table.has_static)
     return f"{insert} ON CONFLICT DO UPDATE SET {', '.join(merges)}"
@@ -84,7 +85,8 @@ def insert_rows(table, rows, conflict=""):
     """Returns an INSERT of rows of one partition. Each row consists of its key, v and w."""
     sql = insert_into(table, "VALUES " + ", ".join(f"({spell(*row)})" for row in rows), conflict)
     row = rows[0][:-2] if len(rows) == 1 else None
-    statement = change(table, rows[0][0], sql, as_upsert(table, sql), row, conflict in ("", "OR REPLACE "))
+    is_blind = conflict == "OR REPLACE " or not (conflict or table.is_bulk)
+    statement = change(table, rows[0][0], sql, as_upsert(table, sql), row, is_blind)
     return dataclasses.replace(statement, waits=len(rows) == 1)
 
 
@@ -231,7 +233,7 @@ def write_in_cql(g, table):
     written = insert_into(table, f"VALUES ({spell(*row, g.value(), g.stamp())})")
     deleted = f"DELETE FROM {table} WHERE {table.match(row)}"
 
-    cql, reference = g.choose((written, as_upsert(table, written)), (deleted, deleted))
+    cql, reference = g.choose((written, as_upsert(table, written, is_cql=True)), (deleted, deleted))
     sql = f"SELECT ringlet_cql('{cql.replace(table.name, f'public.{table}')}')"
     return change(table, row[0], sql, reference, row, is_blind=True, has_result=False)
 
@@ -313,6 +315,47 @@ def move_to_partition(g, table):
     return Statement(sql, sql, (source, target), (source, target), split, waits=True)
 
 
+# Statements on many rows. They pad their rows, so that a cluster's commit has brief footprints (from 16 KiB on) or its
+# buffer is merged (from 512 KiB on). They may take longer than their turn lasts, so they need not wait for rivals.
+
+
+@kind(16, writes=True, needs="is_bulk")
+def insert_many(g, table):
+    keys = g.rng.sample(table.list_partitions(g.base), g.choose(1, 1, 2))
+    (first, last), stamp = g.bulk_range(), g.stamp()
+    conflict = g.choose("", "", "OR REPLACE ")
+    parts = [(table, k) for k in keys]
+
+    def spell_insert(keys, column="", value=""):
+        return (f"INSERT {conflict}INTO {table}(k, c, v, w{column}) "
+                f"WITH n(c) AS (VALUES ({first}) UNION SELECT c + 1 FROM n WHERE c < {last}) "
+                f"SELECT value, c, c % 4, c + {stamp}{value} FROM json_each('{keys}') CROSS JOIN n")
+
+    def split(result, seen):
+        if result == CONSTRAINT and len(keys) > 1:  # The duplicate may be in either partition.
+            return []
+        each = result // len(keys) if isinstance(result, int) else result
+        return [Part((table, k), spell_insert([k]), each, not conflict, has_changed(result)) for k in keys]
+    return Statement(spell_insert(keys, ", pad", f", {g.padding(len(keys))}"), spell_insert(keys),
+                     () if conflict else tuple(parts), tuple(parts), split)
+
+
+def change_many(g, table, action, padding=""):
+    k, (first, last) = g.row(table)[0], g.bulk_range()
+    where = f" WHERE k = {k} AND c BETWEEN {first} AND {last}" + g.choose("", "", " AND c % 150 > 0", " AND v <> 1")
+    return dataclasses.replace(change(table, k, action + padding + where, action + where), waits=False)
+
+
+@kind(12, writes=True, needs="is_bulk")
+def update_many(g, table):
+    return change_many(g, table, f"UPDATE {table} SET w = (w * 31 + {g.stamp()}) % {MODULUS}", f", pad = {g.padding()}")
+
+
+@kind(10, writes=True, needs="is_bulk")
+def delete_many(g, table):
+    return change_many(g, table, f"DELETE FROM {table}")
+
+
 class Generator:
     """Draws the transactions of one round. A transaction is a list of statements, including BEGIN and its end.
 
@@ -328,7 +371,10 @@ class Generator:
             self.rows[table] = rng.sample(rows, rng.choice((2, 3, len(rows))))
 
         share = rng.choice((0.4, 0.7, 1))
-        self.kinds = [each for each in KINDS if rng.random() < share or each.make in (select_row, change_row, insert)]
+        self.kinds = [each for each in KINDS if each.needs != "is_bulk"
+                      and (rng.random() < share or each.make in (select_row, change_row, insert))]
+        if BULK in tables:  # A join of its partitions would return too many rows.
+            self.kinds = [each for each in KINDS if each.needs == "is_bulk" or (each in self.kinds and each.make != join)]
 
     def choose(self, *choices):
         return self.rng.choice(choices)
@@ -349,6 +395,14 @@ class Generator:
         """Returns a condition on c to follow one on k. It excludes the anchor row."""
         whole = f" AND c > {ANCHOR}" if table.has_static else ""
         return self.choose(whole, whole, " AND c >= 2", " AND c BETWEEN 1 AND 2", " AND c IN (1, 3)")
+
+    def bulk_range(self):
+        """Returns the first and the last of at least 140 consecutive keys of BULK_CLUSTERING."""
+        return self.choose(*BULK_CLUSTERING[:31:30]), self.choose(*BULK_CLUSTERING[-31::30])
+
+    def padding(self, partition_count=1):
+        """Returns a value for `pad`. In 140 rows of each partition, the larger ones exceed 16 KiB and 512 KiB."""
+        return f"zeroblob({self.choose(1, 200, 200, 4000 // partition_count)})"
 
     def in_use(self, condition):
         """Restricts a condition to the partitions that are in use."""
@@ -447,5 +501,6 @@ class Generator:
                 for table, k in partitions]
 
         if is_sealing:
-            body += [insert_rows(table, [(*table.list_rows(k)[0], 0, self.stamp())]) for table, k in partitions]
+            body += [insert_rows(table, [(*table.list_rows(k)[0], 0, self.stamp())], "OR REPLACE " * table.is_bulk)
+                     for table, k in partitions]
         return [control("BEGIN"), *body, control("COMMIT")]

@@ -8,6 +8,8 @@ CLUSTERING = (1, 2, 3)
 # A partition with a static column also has a row with this clustering key, which is never deleted or moved. Without it,
 # the static value could outlive all rows, which an ordinary table cannot imitate.
 ANCHOR = 0
+# The further clustering keys of a bulk table. They are more than a run of deletions can hold, which is 127.
+BULK_CLUSTERING = range(10, 210)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -18,6 +20,7 @@ class Table:
     has_static: bool = False  # has the static column s
     is_indexed: bool = False  # has an index on v
     is_transactional: bool = False
+    is_bulk: bool = False  # has ON CONFLICT ABORT, many rows, and the column `pad`, which only Ringlet has and nothing reads
 
     def __str__(self):
         return self.name
@@ -45,7 +48,8 @@ class Table:
     def define_in_ringlet(self):
         columns = self.columns.replace(",", " INT,") + " INT" + " STATIC" * self.has_static
         mode = ", transactional_mode='full'" * self.is_transactional
-        yield f"CREATE VIRTUAL TABLE {self} USING ringlet({columns}, PRIMARY KEY ({self.key}){mode})"
+        pad, conflict = (", pad BLOB", " ON CONFLICT ABORT") if self.is_bulk else ("", "")
+        yield f"CREATE VIRTUAL TABLE {self} USING ringlet({columns}{pad}, PRIMARY KEY ({self.key}){conflict}{mode})"
 
         if self.is_indexed:
             yield f"SELECT ringlet_cql('CREATE INDEX ON public.{self} (v)')"
@@ -66,6 +70,8 @@ TABLES = (
     Table("shared", 2, is_wide=True, has_static=True),
     Table("serial", 3, is_wide=True, is_transactional=True),
 )
+BULK = Table("bulk", 2, is_wide=True, is_bulk=True)  # Only runs with `is_bulk` use it.
+ALL_TABLES = (*TABLES, BULK)
 
 # Transactions write to this table in order to exceed transaction_size_max. Nothing reads it.
 BALLAST = Table("ballast", 0)

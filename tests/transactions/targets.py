@@ -6,7 +6,7 @@ import time
 import fixture
 from clients import Client, Process
 from statements import control
-from tables import BALLAST, BALLAST_DEFINITION, TABLES, TRANSACTION_SIZE_MAX
+from tables import ALL_TABLES, BALLAST, BALLAST_DEFINITION, TRANSACTION_SIZE_MAX
 
 EXTENSION = fixture.BUILD + "/ringlet.so"
 
@@ -104,7 +104,7 @@ class Sqlite(Target):
         journal = self.rng.choice(self.journals)
         self.layout = Layout(f"{journal} file", self.directory + "/app.db", None, [], is_shared=True)
         self.create_tables(self.layout, [f"PRAGMA journal_mode = {journal}",
-                                         *(sql for table in TABLES for sql in table.define_in_sqlite())])
+                                         *(sql for table in ALL_TABLES for sql in table.define_in_sqlite())])
 
     def choose_layout(self, name):
         return self.layout
@@ -128,7 +128,7 @@ class Ringlet(Target):
         if self.rng.random() < 0.6:
             return self.make_layout("imported", ":memory:", "SELECT ringlet_import('public')")
 
-        tables = [*TABLES, BALLAST] if self.is_embedded else TABLES
+        tables = [*ALL_TABLES, BALLAST] if self.is_embedded else ALL_TABLES
         attach = [f"CREATE VIRTUAL TABLE IF NOT EXISTS {('main', 'second')[i % 2]}.{table} USING ringlet(public.{table})"
                   for i, table in enumerate(tables)]
         return self.make_layout("two files of its own", f"{self.directory}/{name}1.db",
@@ -146,7 +146,7 @@ class Embedded(Ringlet):
         self.shared_fraction = self.rng.choice((0, 0.4, 0.4, 1))
 
         self.create_tables(self.shared, [f"PRAGMA journal_mode = {journal}", BALLAST_DEFINITION,
-                                         *(sql for table in TABLES for sql in table.define_in_ringlet())])
+                                         *(sql for table in ALL_TABLES for sql in table.define_in_ringlet())])
 
     def choose_layout(self, name):
         return self.shared if self.rng.random() < self.shared_fraction else super().choose_layout(name)
@@ -171,7 +171,7 @@ class Cluster(Ringlet):
         url = "http://" + ",".join(f"{node.host}:{fixture.PORT}" for node in self.nodes)
         self.connect = f"SELECT ringlet_connect('{url}', 'secret_file={self.cluster.secret_file}')"
         self.create_tables(self.make_layout("creator", ":memory:"),
-                           [sql for table in TABLES for sql in table.define_in_ringlet()])
+                           [sql for table in ALL_TABLES for sql in table.define_in_ringlet()])
 
     def start_clients(self, waits, kind=Client):
         super().start_clients(True, kind)  # A cluster holds no lock between statements.
