@@ -169,7 +169,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         link->savepoint_count = 0;
         link->isolation = NODE_ISOLATION_NONE;
         link->has_updated = link->has_cql_write = link->has_guarded_insert = false;
-        link->defers_inserts = false;
+        link->defers_inserts = link->has_nested_write = false;
         node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
                                                    ? NODE_READS_SEPARATE
                                                    : NODE_READS_TRANSACTION);
@@ -379,9 +379,7 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int co
                                node_txn_get_protection(link->session, NULL) == NODE_PROTECT_RECORD;
     }
 
-    /* A function that the statement calls may have written too. */
-    if (link->defers_inserts && conflict == SQLITE_ABORT && link->joined_count == 1 &&
-        !link->has_cql_write)
+    if (link->defers_inserts && !link->has_nested_write && !link->has_cql_write)
         *flags |= NODE_INSERT_DEFERRABLE;
     return BASE_OK;
 }

@@ -1044,6 +1044,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.writer->mutation);
+    if (table->link->defers_inserts)
+        table->link->has_nested_write |= !w.insert || !vtabi_table_classify_write(table).is_insert;
 
     if (argc == 1)
         rc = delete_row(&w, argv[0]);
@@ -1059,7 +1061,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         return SQLITE_OK;
 
     /* An earlier row whose key exists would have failed first. */
-    if (table->link->defers_inserts && w.insert && rc != BASE_E_CONDITION &&
+    if (table->link->defers_inserts && !table->link->has_nested_write && rc != BASE_E_CONDITION &&
         node_txn_has_duplicate(table->link->session))
         rc = fail_duplicate_key(&w);
     int sqlite_rc = vtabi_report_status(vtab, rc, &err);
