@@ -46,6 +46,7 @@ struct model_transaction {
     /* If the transaction writes nothing, a cluster keeps rivals away from its partitions for a
      * short time, and sets `hold` to a number that identifies this hold. */
     bool pauses;
+    size_t coming_len; /* bytes of the mutations that will take over that hold, if known, or 0 */
     /* On entry, the hold of an earlier transaction that this one takes over, or 0. A transaction
      * without partitions only releases it. On return, the new hold or 0. A hold only saves time
      * and conflicts: `decide` always gets the present rows, even if the hold has expired. */

@@ -107,7 +107,8 @@ static int send_request(struct call *call, struct model_transaction *t, struct b
     }
     head[0] |= (uint8_t)((t->local_serial ? LOCAL_SERIAL : 0) |
                          (t->pauses || t->footprint.len ? PAUSES : 0));
-    p = base_put_varint(base_put_varint(base_put_varint(p, t->hold), t->wait_ns), t->kept_count);
+    p = base_put_varint(base_put_varint(base_put_varint(p, t->hold), t->wait_ns),
+                        call->has_digest ? t->kept_count : t->footprint.len);
 
     const struct nodei_txn_request request = {
         .spec = t,
@@ -323,6 +324,7 @@ int nodei_decode_txn(struct base_reader *in, const struct model_schema *schema,
         return report_malformed(err);
 
     t->kept_count = (size_t)kept_count;
+    t->coming_len = flags & HAS_DIGEST ? 0 : kept_count < PAGE_BYTES ? kept_count : PAGE_BYTES;
     t->local_serial = flags & LOCAL_SERIAL;
     t->pauses = flags & PAUSES;
     t->consistency = flags >> LEVEL_SHIFT ? flags >> LEVEL_SHIFT : BASE_CL_LOCAL_QUORUM;

@@ -17,6 +17,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 enum { PAGE_SLOTS = 128, PAGE_ENTRIES = PAGE_SLOTS / 2, RUN_PAGES = 8192 }; /* a run has 32 MiB */
@@ -73,6 +74,11 @@ static int grow(struct nodei_row_digests *set, struct base_err *err)
     size_t count = 0;
     if (!pages)
         return base_err_no_memory(err, "read");
+
+    /* Each row touches a random page, so a large table would mostly wait for the TLB. */
+    if (page_count > RUN_PAGES / 8)
+        (void)madvise((void *)((uintptr_t)pages & -sizeof *pages), page_count * sizeof *pages,
+                      MADV_HUGEPAGE);
 
     for (size_t i = 0; i < set->page_count; i++) {
         const int rc = copy_entries(&set->pages[i], pages, 0, page_count, &count, err);

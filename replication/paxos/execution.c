@@ -545,7 +545,7 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
     }
 
     t->client = client;
-    t->size_units = spec->footprint.len / BYTES_PER_UNIT;
+    t->size_units = (spec->footprint.len + spec->coming_len) / BYTES_PER_UNIT;
     repl->client_requests++;
     repli_txn_set_timeout(t, client->timeout_ns,
                           spec->wait_ns < WAIT_MAX_NS ? spec->wait_ns : WAIT_MAX_NS);

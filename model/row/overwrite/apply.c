@@ -187,9 +187,12 @@ static int raise_row(struct raiser *r, struct base_slice *encoded, struct base_s
     if (r->rule->time != MODEL_OVERWRITE_LATER_OF_BOTH)
         BASE_TRY(modeli_reposition_list_elements(r->rule->table, encoded, stored_row, r->arena));
 
+    /* Only a tombstone can shadow data, and only if the row has some. */
     const bool is_all_visible = model_deletion_is_none(own_deletion) &&
                                 encoded->len > MODEL_ROW_HEAD_LEN &&
-                                !(encoded->data[0] & ~MODEL_ROW_LIVENESS);
+                                (!(encoded->data[0] & ~MODEL_ROW_LIVENESS) ||
+                                 (encoded->data[0] == MODEL_ROW_DELETION &&
+                                  model_row_decode(*encoded, &row) && !row.cells.len));
     if (!is_all_visible) {
         BASE_TRY(model_row_merge(encoded, 1, own_deletion, &visible));
         *encoded = base_buf_view(&visible);
