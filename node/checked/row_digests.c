@@ -21,6 +21,7 @@
 #include <unistd.h>
 
 enum { PAGE_SLOTS = 128, PAGE_ENTRIES = PAGE_SLOTS / 2, RUN_PAGES = 8192 }; /* a run has 32 MiB */
+enum { WINDOW_SLOTS = 16 }; /* a search reads so many slots of a file at once */
 
 struct nodei_digest_page {
     struct nodei_row_digest slots[PAGE_SLOTS];
@@ -33,9 +34,9 @@ static size_t get_page_number(uint64_t key, size_t page_count)
     return (size_t)(((key >> 32) * page_count) >> 32);
 }
 
-static struct nodei_row_digest *get_slot(struct nodei_digest_page *page, uint64_t key, size_t step)
+static size_t get_slot_number(uint64_t key, size_t step)
 {
-    return &page->slots[((key >> 1) + step) % PAGE_SLOTS];
+    return ((key >> 1) + step) % PAGE_SLOTS;
 }
 
 /* Stores `entry` in its page, and increments *count if it takes a free slot. */
@@ -43,7 +44,7 @@ static int put_entry(struct nodei_digest_page *page, struct nodei_row_digest ent
                      struct base_err *err)
 {
     for (size_t step = 0; step < PAGE_SLOTS; step++) {
-        struct nodei_row_digest *slot = get_slot(page, entry.key, step);
+        struct nodei_row_digest *slot = &page->slots[get_slot_number(entry.key, step)];
         if (slot->key && (slot->key != entry.key || slot->columns != entry.columns))
             continue;
 
@@ -100,22 +101,18 @@ static int report_file_error(struct base_err *err)
                           "TMPDIR");
 }
 
-static int read_page(const struct nodei_digest_file *file, size_t number,
-                     struct nodei_digest_page *out, struct base_err *err)
+/* Reads `count` slots of the file from slot number `first` on. Removed entries get the digest 0. */
+static int read_slots(const struct nodei_row_digests *set, const struct nodei_digest_file *file,
+                      size_t first, size_t count, struct nodei_row_digest *out,
+                      struct base_err *err)
 {
-    return pread(file->fd, out, sizeof *out, (off_t)(number * sizeof *out)) == sizeof *out
-               ? BASE_OK
-               : report_file_error(err);
-}
+    const size_t len = count * sizeof *out;
+    if (pread(file->fd, out, len, (off_t)(first * sizeof *out)) != (ssize_t)len)
+        return report_file_error(err);
 
-static int write_bytes(int fd, const void *data, size_t len, size_t offset, struct base_err *err)
-{
-    for (size_t done = 0; done < len;) {
-        const ssize_t n = pwrite(fd, (const char *)data + done, len - done, (off_t)(offset + done));
-        if (n <= 0)
-            return report_file_error(err);
-        done += (size_t)n;
-    }
+    for (size_t i = first; file == &set->merged && i < first + count; i++)
+        if (set->removed[i / 8] >> i % 8 & 1)
+            out[i - first].digest = 0;
     return BASE_OK;
 }
 
@@ -133,9 +130,14 @@ static int append_pages(struct nodei_digest_file *file, const struct nodei_diges
         rc = unlink(path) == 0 ? BASE_OK : report_file_error(err);
     }
 
-    if (rc == BASE_OK)
-        rc = write_bytes(file->fd, pages, count * sizeof *pages, file->page_count * sizeof *pages,
-                         err);
+    const size_t len = count * sizeof *pages;
+    for (size_t done = 0; rc == BASE_OK && done < len;) {
+        const ssize_t n = pwrite(file->fd, (const char *)pages + done, len - done,
+                                 (off_t)(file->page_count * sizeof *pages + done));
+        rc = n > 0 ? BASE_OK : report_file_error(err);
+        done += (size_t)n;
+    }
+
     if (rc == BASE_OK)
         file->page_count += count;
     else if (!file->page_count)
@@ -161,10 +163,10 @@ static int gather_pages(const struct nodei_row_digests *set, size_t number,
     memset(out, 0, width * sizeof *out);
 
     for (size_t i = 0; i < old_width + set->runs.page_count / RUN_PAGES; i++) {
-        if (i < old_width)
-            BASE_TRY(read_page(&set->merged, number * old_width + i, &page, err));
-        else
-            BASE_TRY(read_page(&set->runs, (i - old_width) * RUN_PAGES + number, &page, err));
+        const size_t at =
+            i < old_width ? number * old_width + i : (i - old_width) * RUN_PAGES + number;
+        BASE_TRY(read_slots(set, i < old_width ? &set->merged : &set->runs, at * PAGE_SLOTS,
+                            PAGE_SLOTS, page.slots, err));
         BASE_TRY(copy_entries(&page, out, number * width, width * RUN_PAGES, count, err));
     }
     return BASE_OK;
@@ -177,16 +179,18 @@ static int merge_runs(struct nodei_row_digests *set, struct base_err *err)
     const size_t width =
         (set->merged_count + run_entries - 1) / run_entries + set->runs.page_count / RUN_PAGES;
     struct nodei_digest_page *pages = malloc(width * sizeof *pages);
+    uint8_t *removed = calloc(width, RUN_PAGES * PAGE_SLOTS / 8);
     struct nodei_digest_file merged = {0};
     size_t count = 0;
 
-    int rc = pages ? BASE_OK : base_err_no_memory(err, "commit");
+    int rc = pages && removed ? BASE_OK : base_err_no_memory(err, "commit");
     for (size_t number = 0; rc == BASE_OK && number < RUN_PAGES; number++) {
         rc = gather_pages(set, number, pages, width, &count, err);
         if (rc == BASE_OK)
             rc = append_pages(&merged, pages, width, err);
     }
     free(pages);
+    free(rc == BASE_OK ? set->removed : removed);
     if (rc != BASE_OK) {
         close_file(&merged);
         return rc;
@@ -195,6 +199,7 @@ static int merge_runs(struct nodei_row_digests *set, struct base_err *err)
     close_file(&set->runs);
     close_file(&set->merged);
     set->merged = merged;
+    set->removed = removed;
     set->merged_count = count;
     return BASE_OK;
 }
@@ -224,26 +229,31 @@ int nodei_digests_visit(struct nodei_row_digests *set, uint64_t key,
     if (set->runs.page_count)
         BASE_TRY(merge_runs(set, err));
 
-    const size_t number = get_page_number(key, set->merged.page_count);
-    struct nodei_digest_page stored, *pages[2], *page;
-    size_t page_count = 0;
-    if (set->page_count)
-        pages[page_count++] = &set->pages[get_page_number(key, set->page_count)];
-    if (set->merged.page_count)
-        BASE_TRY(read_page(&set->merged, number, pages[page_count++] = &stored, err));
-
-    while (page_count && (page = pages[--page_count]))
-        for (size_t step = 0; step < PAGE_SLOTS && get_slot(page, key, step)->key; step++) {
-            struct nodei_row_digest *slot = get_slot(page, key, step);
-            if (slot->key != key || !slot->digest)
-                continue;
-
+    for (size_t step = 0; set->page_count && step < PAGE_SLOTS; step++) {
+        struct nodei_row_digest *slot =
+            &set->pages[get_page_number(key, set->page_count)].slots[get_slot_number(key, step)];
+        if (!slot->key)
+            break;
+        if (slot->key == key && slot->digest)
             BASE_TRY(visit(ctx, slot));
-            if (page == &stored && !slot->digest)
-                BASE_TRY(write_bytes(
-                    set->merged.fd, slot, sizeof *slot,
-                    number * sizeof stored + (size_t)(slot - stored.slots) * sizeof *slot, err));
-        }
+    }
+
+    struct nodei_row_digest window[WINDOW_SLOTS];
+    for (size_t step = 0; set->merged.page_count && step < PAGE_SLOTS; step++) {
+        const size_t at =
+            get_page_number(key, set->merged.page_count) * PAGE_SLOTS + get_slot_number(key, step);
+        struct nodei_row_digest *slot = &window[at % WINDOW_SLOTS];
+        if (step == 0 || slot == window)
+            BASE_TRY(
+                read_slots(set, &set->merged, at - at % WINDOW_SLOTS, WINDOW_SLOTS, window, err));
+        if (!slot->key)
+            break;
+        if (slot->key != key || !slot->digest)
+            continue;
+
+        BASE_TRY(visit(ctx, slot));
+        set->removed[at / 8] |= (uint8_t)(!slot->digest << at % 8);
+    }
     return BASE_OK;
 }
 
@@ -251,6 +261,7 @@ void nodei_digests_fini(struct nodei_row_digests *set)
 {
     close_file(&set->runs);
     close_file(&set->merged);
+    free(set->removed);
     free(set->pages);
     *set = (struct nodei_row_digests){0};
 }

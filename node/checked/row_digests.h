@@ -1,6 +1,7 @@
-/* A set of row digests that needs bounded memory, however many rows a transaction reads. It is a
- * hash table that continues in temporary files. Adding an entry costs sequential writes at most,
- * and finding one costs one read of a file. One thread uses a set at a time. */
+/* A set of row digests for any number of rows. It is a hash table that continues in temporary
+ * files, and then needs 32 MiB of memory and two bits for each row. Adding an entry costs
+ * sequential writes at most, and finding one costs one read of a file. One thread uses a set at a
+ * time. */
 #ifndef NODE_CHECKED_ROW_DIGESTS_H
 #define NODE_CHECKED_ROW_DIGESTS_H
 
@@ -31,6 +32,7 @@ struct nodei_row_digests {
     struct nodei_digest_file runs;   /* the full tables that have left memory */
     struct nodei_digest_file merged; /* one table, with the entries of earlier runs */
     size_t merged_count;             /* at least its used slots */
+    uint8_t *removed; /* a bit for each of its slots, because random writes would be slow */
 };
 
 /* Adds `entry`. Returns NOMEM, or an I/O error of a temporary file. */
