@@ -145,6 +145,8 @@ struct model_write {
     int consistency; /* enum base_consistency */
     /* With conditions, only replicas in the local data center decide (LOCAL_SERIAL). */
     bool local_serial;
+    /* With conditions, a timeout before the mutation was proposed is reported as BUSY. */
+    bool reports_busy;
     /* Use the batchlog, so that all partitions are eventually written. Otherwise each partition is
      * written independently. */
     bool logged;

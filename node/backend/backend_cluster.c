@@ -23,6 +23,7 @@
 #include "net/net.h"
 #include "node/backend/backends.h"
 #include "node/backend/segments.h"
+#include "node/checked/chunks.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/location.h"
@@ -609,6 +610,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
                      struct base_err *err)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
+    struct nodei_retries retries = {0};
 
     for (bool repeats = true; repeats;) {
         submit_reads(p->session);
@@ -617,7 +619,8 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
         if (p->is_grouped)
             nodei_group_note_result(&p->session->backend.read_group, p->cmd.table_id,
                                     p->read.outcome.rc == BASE_OK && p->is_closed_by_loop);
-        repeats = p->is_extra && p->read.outcome.rc == BASE_E_OVERLOADED && p->is_closed_by_loop;
+        repeats = p->read.outcome.rc == BASE_E_OVERLOADED && p->is_closed_by_loop &&
+                  !p->taken_count && (p->is_extra || nodei_await_retry(p->session, &retries));
         if (p->is_extra)
             p->cmd.size_bytes_max = p->size_bytes_max;
         p->is_grouped = p->is_extra = false;

@@ -19,6 +19,7 @@
 #include "node/backend/backends.h"
 #include "node/backend/remote_txn.h"
 #include "node/backend/segments.h"
+#include "node/checked/chunks.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/write_checks.h"
@@ -104,8 +105,13 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, bool wait
                                    .sent = all[0]->sent,
                                    .only_sends = !waits,
                                    .response = count > 1 || !waits ? &response : &all[0]->result};
-    if (rc == BASE_OK)
-        rc = session->node->backend->relay(session, &call, err);
+    struct nodei_retries retries = {0};
+    while (rc == BASE_OK &&
+           (rc = session->node->backend->relay(session, &call, err)) == BASE_E_OVERLOADED &&
+           waits && nodei_await_retry(session, &retries)) {
+        base_err_clear(err);
+        rc = BASE_OK;
+    }
     all[0]->sent = call.sent;
 
     struct base_reader in = base_reader(base_buf_view(&response));
@@ -399,6 +405,7 @@ int node_relay_write(struct node_session *session, const struct node_write_reque
         (uint8_t)spec->consistency,
         (uint8_t)((spec->logged ? NODE_RELAY_LOGGED : 0) |
                   (spec->local_serial ? NODE_RELAY_LOCAL_SERIAL : 0) |
+                  (spec->reports_busy ? NODE_RELAY_REPORTS_BUSY : 0) |
                   (spec->is_synced || session->policy.is_synced ? NODE_RELAY_SYNCED : 0))};
     const struct base_slice parts[] = {
         {head, (size_t)(base_put_varint(head + 2, spec->condition.len) - head)},

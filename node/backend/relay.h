@@ -42,7 +42,12 @@ enum node_relay_kind {
      * (model/database/messages.h) -> its reply */
     NODE_RELAY_LEADER,
 };
-enum { NODE_RELAY_LOGGED = 1, NODE_RELAY_LOCAL_SERIAL = 2, NODE_RELAY_SYNCED = 4 };
+enum {
+    NODE_RELAY_LOGGED = 1,
+    NODE_RELAY_LOCAL_SERIAL = 2,
+    NODE_RELAY_SYNCED = 4,
+    NODE_RELAY_REPORTS_BUSY = 8
+};
 
 /* The longest that a node lets a transaction wait for its rivals (model_transaction.wait_ns). */
 #define NODE_RELAY_WAIT_NS_MAX UINT64_C(30000000000)

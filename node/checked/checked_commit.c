@@ -375,7 +375,7 @@ static int commit_chunk(struct commit *c, struct base_err *err)
 
     /* After these errors nothing has been proposed. */
     while (((rc = run_transaction(c, err)) == BASE_E_OVERLOADED || rc == BASE_E_BUSY) &&
-           node_session_is_batch_unlogged(c->session) && nodei_await_retry(c->session, &retries))
+           nodei_await_retry(c->session, &retries))
         base_err_clear(err);
 
     /* Tombstones or new rows may lie between two neighbours. */

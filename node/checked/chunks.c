@@ -18,7 +18,7 @@
 
 #define POLL_NS 10000000L /* an interrupt is noticed after so long; also the first delay */
 #define DELAY_MAX_NS UINT64_C(1000000000)
-#define PATIENCE_TIMEOUTS 15
+#define RETRY_TIMEOUTS 15
 #define STACK_BYTES ((size_t)1 << 20)
 
 struct nodei_chunk {
@@ -36,8 +36,11 @@ bool nodei_await_retry(struct node_session *session, struct nodei_retries *retri
 {
     const struct node *node = session->node;
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
+    if (!session->txn.open || !node_session_is_batch_unlogged(session))
+        return false;
+
     if (!retries->end_ns)
-        retries->end_ns = now_ns + PATIENCE_TIMEOUTS * node->settings.write_request_timeout_ns;
+        retries->end_ns = now_ns + RETRY_TIMEOUTS * node->settings.write_request_timeout_ns;
     if (retries->delay_ns < DELAY_MAX_NS / 2)
         retries->delay_ns = 2 * retries->delay_ns + POLL_NS;
 
@@ -102,6 +105,7 @@ static bool start_chunk(struct node_session *session, const struct model_write *
         c->spec.mutations = base_buf_view(&bytes);
         c->spec.bytes = base_buf_share(&bytes);
         c->sender->policy = session->policy;
+        c->sender->txn.open = c->sender->unlogged = true;
         c->sender->interrupted = is_cancelled;
         c->sender->interrupt_ctx = c;
         c->has_thread = node_thread_start(&c->thread, "ringlet-chunk", STACK_BYTES, run_chunk, c,

@@ -9,13 +9,14 @@
 struct node_session;
 struct node_write_request;
 
-/* The repetitions of one chunk. Zero it before the first attempt. */
+/* The repetitions of one chunk or read. Zero it before the first attempt. */
 struct nodei_retries {
     uint64_t end_ns;   /* the monotonic time after which no attempt begins */
     uint64_t delay_ns; /* before the latest attempt */
 };
 /* Waits before the next attempt, a little longer each time, and returns true. Returns false if the
- * session is interrupted, or has been trying for 15 times write_request_timeout. */
+ * session has no transaction in unlogged mode, is interrupted, or has been trying for 15 times
+ * write_request_timeout. */
 bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries);
 
 /* Like nodei_txn_send(), but repeats an unlogged write that is idempotent while the cluster is

@@ -2,8 +2,9 @@
  *
  * The first read of a statement gets its rows with the promise if it names them, so the usual
  * statement takes two round trips. Any other read could be large or end early. It only takes the
- * promise, and is then a plain read. Each new promise renews the earlier ones. A backend may start the first read of a
- * group at once. The others take their promises in one request, before any of them starts. */
+ * promise, and is then a plain read. Each new promise renews the earlier ones. A backend may
+ * start the first read of a group at once. The others take their promises in one request, before
+ * any of them starts. */
 #include "node/checked/held_reads.h"
 
 #include "base/consistency.h"

@@ -241,7 +241,8 @@ static int write_at_owner(struct node_session *session, const struct node_write_
     *p++ = (uint8_t)((what->logged ? NODEI_WRITE_LOGGED : 0) |
                      (write->durable ? NODEI_WRITE_DURABLE : 0) |
                      (what->keeps_timestamps ? NODEI_WRITE_KEEPS_TIMESTAMPS : 0) |
-                     (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0) | order.flags);
+                     (what->local_serial ? NODEI_WRITE_LOCAL_SERIAL : 0) |
+                     (what->reports_busy ? NODEI_WRITE_REPORTS_BUSY : 0) | order.flags);
     p = base_put_varint(p, what->mutation_count);
     p = base_put_varint(p, what->condition.len);
     const struct base_slice parts[] = {{type, (size_t)(type_end - type)},

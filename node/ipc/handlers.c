@@ -294,6 +294,7 @@ static int handle_write(struct nodei_handler *handler, uint8_t type, struct base
     spec.logged = flags & NODEI_WRITE_LOGGED;
     spec.keeps_timestamps = flags & NODEI_WRITE_KEEPS_TIMESTAMPS;
     spec.local_serial = flags & NODEI_WRITE_LOCAL_SERIAL;
+    spec.reports_busy = flags & NODEI_WRITE_REPORTS_BUSY;
     spec.mutation_count = (size_t)count;
     spec.mutations = base_slice(in->next, base_reader_left(in));
     BASE_TRY(nodei_check_consistency(spec.consistency, true, err));

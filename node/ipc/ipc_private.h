@@ -61,7 +61,8 @@ enum {
     NODEI_WRITE_LOCAL_SERIAL = 4, /* model_write.local_serial */
     /* model_write.keeps_timestamps */
     NODEI_WRITE_KEEPS_TIMESTAMPS = 8,
-    /* 16 is unused. The remaining bits are nodei_order.flags. */
+    NODEI_WRITE_REPORTS_BUSY = 16, /* model_write.reports_busy */
+    /* The remaining bits are nodei_order.flags. */
 };
 
 /* Header of the handshake message that each side sends on the socket. It is followed by `text_len`

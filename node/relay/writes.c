@@ -156,6 +156,7 @@ int nodei_relay_prepare_write(struct nodei_relayed *r)
                                        .condition = condition,
                                        .consistency = consistency,
                                        .local_serial = flags & NODE_RELAY_LOCAL_SERIAL,
+                                       .reports_busy = flags & NODE_RELAY_REPORTS_BUSY,
                                        .logged = flags & NODE_RELAY_LOGGED,
                                        .is_synced = flags & NODE_RELAY_SYNCED};
     base_buf_init_in_arena(&write->current, r->arena, SIZE_MAX / 2);

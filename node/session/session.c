@@ -24,6 +24,9 @@
 #include "node/buffer/buffer.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/os/testing.h"
+
+#define LOG_WAIT_NS UINT64_C(500000000) /* for a node to accept a line of the slow-query log */
 
 int node_session_new(struct node *node, struct node_session **out, struct base_err *err)
 {
@@ -171,16 +174,26 @@ int nodei_check_consistency(int consistency, bool is_write, struct base_err *err
     return base_err_set(err, BASE_E_INVALID, "unknown consistency level code %d", consistency);
 }
 
+static bool has_passed(void *end_ns)
+{
+    return node_get_monotonic_ns(false) > *(uint64_t *)end_ns;
+}
+
 void node_log_statement(struct node_session *session, struct base_slice line, bool may_wait)
 {
     const struct node_backend *backend = session->node->backend;
     bool (*interrupted)(void *) = session->interrupted;
+    void *interrupt_ctx = session->interrupt_ctx;
 
-    /* The statement is ending, and a check for interrupts could run SQL. */
-    session->interrupted = NULL;
+    /* The statement is ending, and a check for interrupts could run SQL. A hanging node must not
+     * delay an interrupted one, so the wait is short instead. */
+    uint64_t end_ns = node_get_monotonic_ns(false) + node_get_lease_scale() * LOG_WAIT_NS;
+    session->interrupted = has_passed;
+    session->interrupt_ctx = &end_ns;
     if (!backend->relay_statement || !backend->relay_statement(session, line, may_wait))
         node_write_slow_line(session->node, NULL, line);
     session->interrupted = interrupted;
+    session->interrupt_ctx = interrupt_ctx;
 }
 
 void node_list_attached(struct node *node, void (*each)(void *ctx, int pid, uint64_t requests),

@@ -36,6 +36,22 @@ void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now
     out->is_written = false;
 }
 
+/* Repeats a conditional write while another commit occupies its partition in a cluster. */
+static int write_under_busy_timeout(struct node_session *session, struct node_write_request *write,
+                                    struct base_err *err)
+{
+    const struct node_tracker *tracker = session->tracker;
+    const uint64_t began_ns = base_clock_mono(session->node->clock).ns;
+    int rc;
+
+    while ((rc = nodei_write(session, write, err)) == BASE_E_BUSY && tracker &&
+           !node_is_standalone(session->node) &&
+           base_clock_mono(session->node->clock).ns - began_ns <
+               tracker->get_busy_timeout_ns(session->tracker_ctx))
+        base_err_clear(err);
+    return rc;
+}
+
 int nodei_try_insert_alone(struct node_session *session, const struct node_write_request *write,
                            struct nodei_target *target, unsigned flags, struct base_err *err)
 {
@@ -58,9 +74,10 @@ int nodei_try_insert_alone(struct node_session *session, const struct node_write
     if (rc == BASE_OK)
         rc = model_condition_put_row(&condition, MODEL_CONDITION_NOT_EXISTS, target->row.lo);
     spec.condition = base_buf_view(&condition);
+    spec.reports_busy = true;
 
     if (rc == BASE_OK)
-        rc = nodei_write(session, &now, err);
+        rc = write_under_busy_timeout(session, &now, err);
     else
         rc = base_err_no_memory(err, "conditional insert");
     target->is_written = rc == BASE_OK;

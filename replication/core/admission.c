@@ -10,6 +10,7 @@
 #include "ring/members.h"
 
 #define COST_MAX ((size_t)32 << 20)
+#define LARGE_BYTES_MIN ((size_t)64 << 10)
 #define IDLE_AFTER_NS UINT64_C(500000000)
 #define STORE_READ_COPIES 2 /* of a row: the store's, and that of the submitter */
 
@@ -22,14 +23,20 @@ void repli_admit_unconditionally(struct repl *repl, size_t bytes)
 {
     repl->stats.requests_in_flight++;
     repl->stats.requests_in_flight_bytes += get_cost(bytes);
+    repl->large_request_bytes += bytes < LARGE_BYTES_MIN ? 0 : get_cost(bytes);
 }
 
 bool repli_admit(struct repl *repl, size_t bytes)
 {
     REPLI_EACH_SUBSYSTEM (repl, subsystem, on_request)
         subsystem->on_request(repl);
-    if (repl->stats.requests_in_flight_bytes + get_cost(bytes) > repl->config.requests_max_bytes &&
-        repl->stats.requests_in_flight > 0) {
+
+    /* Small requests may always use a quarter of the limit, so that large ones cannot exclude
+     * them. */
+    const uint64_t total = repl->stats.requests_in_flight_bytes + get_cost(bytes);
+    const uint64_t max = repl->config.requests_max_bytes;
+    const bool has_share = bytes < LARGE_BYTES_MIN && total - repl->large_request_bytes <= max / 4;
+    if (total > max && !has_share && repl->stats.requests_in_flight > 0) {
         repl->stats.overloaded++;
         return false;
     }
@@ -43,6 +50,7 @@ void repli_release_admission(struct repl *repl, size_t bytes)
                 repl->stats.requests_in_flight_bytes >= get_cost(bytes));
     repl->stats.requests_in_flight--;
     repl->stats.requests_in_flight_bytes -= get_cost(bytes);
+    repl->large_request_bytes -= bytes < LARGE_BYTES_MIN ? 0 : get_cost(bytes);
 }
 
 bool repli_is_serving_clients(const struct repl *repl)

@@ -367,8 +367,9 @@ struct repl {
         uint64_t hash;
         size_t bytes;
     } seen_rows[64];
-    uint64_t served_ns;     /* when it last took part in a client's read or write, or 0 */
-    size_t client_requests; /* writes, reads and metadata changes in flight */
+    uint64_t served_ns;         /* when it last took part in a client's read or write, or 0 */
+    size_t large_request_bytes; /* their share of stats.requests_in_flight_bytes (admission.c) */
+    size_t client_requests;     /* writes, reads and metadata changes in flight */
     /* Pending store operations: all of them, the writes, and the writes submitted before range
      * ownership last changed (`ring->placement_epoch`). */
     size_t store_ops, store_writes, writes_before_move;

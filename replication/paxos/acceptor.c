@@ -614,6 +614,14 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     if (request->ballot > promised_ballot && (request->in || request->vote))
         repli_standing_interrupt(repl, i, REPLI_BY_PREPARE);
 
+    /* A large transaction can itself delay the holder of a short lease, whose outcome would become
+     * unknown if it lost the lease. That is therefore extended once. */
+    if (request->rank == REPLI_RANK_LARGE && i->lease_until_ns &&
+        i->lease_ns <= REPLI_PAXOS_LEASE_NS) {
+        i->lease_ns = REPLI_PAXOS_PAUSE_NS;
+        i->lease_until_ns += repli_paxos_scale(repl, i->lease_ns - REPLI_PAXOS_LEASE_NS);
+    }
+
     if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
         fail_request(repl, request, BASE_E_TIMEOUT, "");       /* expired or cancelled */
     } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */

@@ -19,7 +19,7 @@
 #include "replication/write/write.h"
 
 #define PART_OVERHEAD_BYTES 4096u
-#define BYTES_PER_UNIT 4096u /* so many bytes of writes take about as long as a partition */
+#define BYTES_PER_UNIT 512u /* so many bytes of writes get as much time as a partition */
 /* For a smaller footprint, the summaries cost less than the risk of another round trip. */
 #define BRIEF_FROM_BYTES 16384u
 #define UNITS_MAX (2 * MODEL_TRANSACTION_PARTITIONS_MAX)
@@ -223,7 +223,7 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
 
     /* A transaction that has taken promises over insists too, because it would lose them. */
     t->insists = is_large || is_late || t->is_renewed;
-    if (t->part_count > 1 && (is_large || is_late))
+    if (is_large || (t->part_count > 1 && is_late))
         t->rank = is_large ? REPLI_RANK_LARGE : REPLI_RANK_RETRIED;
 
     if (is_large || is_late)
@@ -545,7 +545,8 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
     }
 
     t->client = client;
-    t->size_units = (spec->footprint.len + spec->coming_len) / BYTES_PER_UNIT;
+    const size_t units = (spec->footprint.len + spec->coming_len) / BYTES_PER_UNIT;
+    t->size_units = units < UNITS_MAX ? units : UNITS_MAX;
     repl->client_requests++;
     repli_txn_set_timeout(t, client->timeout_ns,
                           spec->wait_ns < WAIT_MAX_NS ? spec->wait_ns : WAIT_MAX_NS);

@@ -182,7 +182,10 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
     }
     if (p->phase == PHASE_PREPARE || p->phase == PHASE_CONFIRM)
         release_promises(repl, p);
-    fail_proposal(repl, p, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
+
+    const bool is_busy = p->write && p->write->spec.reports_busy && !p->may_be_accepted;
+    fail_proposal(repl, p, is_busy ? BASE_E_BUSY : BASE_E_TIMEOUT,
+                  "timed out waiting for the replicas to agree");
 }
 
 static void on_retry(struct repl *repl, struct repli_timer *timer)
