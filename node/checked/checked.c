@@ -62,8 +62,9 @@ static int open_read(struct node_read *read, struct base_err *err)
 static bool is_chunk_full(const struct node_session *session)
 {
     const struct node_write_totals *tally = &session->txn.tally;
+    const size_t read_len = tally->checked_count * nodei_get_longest_row_read(session);
     return tally->partition_count >= NODEI_CHUNK_PARTITIONS ||
-           tally->checked_count * nodei_get_longest_row_read(session) >= CHUNK_READ_BYTES;
+           read_len >= nodei_fit_chunk(session, CHUNK_READ_BYTES);
 }
 
 /* Adds a write to a transaction that ends with a checked commit. If it has a `target`, that row

@@ -32,6 +32,12 @@ struct nodei_chunk {
     struct base_err err;
 };
 
+size_t nodei_fit_chunk(const struct node_session *session, size_t size)
+{
+    const uint64_t half = session->checks.cluster_size_max / 2;
+    return half && half < size ? (size_t)half : size;
+}
+
 bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries)
 {
     const struct node *node = session->node;

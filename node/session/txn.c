@@ -177,7 +177,9 @@ static int write_plain(struct node_session *session, struct node_write_request *
     session->needs_flush |= !write->durable;
     bool bypasses_buffer = !txn || !txn->open;
     if (!bypasses_buffer && node_session_is_batch_unlogged(session)) {
-        size_t chunk = txn->buf.len_max < UNLOGGED_CHUNK ? txn->buf.len_max : UNLOGGED_CHUNK;
+        size_t chunk = nodei_fit_chunk(session, UNLOGGED_CHUNK);
+        if (chunk > txn->buf.len_max)
+            chunk = txn->buf.len_max;
         bypasses_buffer = spec->logged || spec->mutations.len > chunk;
         txn->was_raised = false;
         if (bypasses_buffer || txn->buf.len + spec->mutations.len > chunk)
