@@ -6,8 +6,9 @@
  * for that.
  *
  * Invariants:
- *  1. At most half of the slots of a table are used. A free slot has the key 0. Keys are hashes, so
- *     the chance that a page fills up is below 1e-12.
+ *  1. At most half of the slots of a table are used. A free slot has the key 0. A stored key is a
+ *     hash of the caller's key and its set of columns, so the entries of a row do not share a page,
+ *     and the chance that a page fills up is below 1e-12.
  *  2. A table has at most one slot for a key and a set of columns. A removed entry keeps its slot,
  *     with the digest 0.
  *  3. A table with n times as many pages as another has the keys of that one's page i in its pages
@@ -19,6 +20,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <unistd.h>
+
+#include "base/checksum.h"
 
 enum { PAGE_SLOTS = 128, PAGE_ENTRIES = PAGE_SLOTS / 2, RUN_PAGES = 8192 }; /* a run has 32 MiB */
 enum { WINDOW_SLOTS = 16 }; /* a search reads so many slots of a file at once */
@@ -206,10 +209,28 @@ static int merge_runs(struct nodei_row_digests *set, struct base_err *err)
 
 /* The set. */
 
+/* Returns the stored form of `key` for element `number` of set->column_sets (invariant 1). */
+static uint64_t salt_key(uint64_t key, size_t number)
+{
+    return number ? base_checksum_seeded(&key, sizeof key, number) | 1 : key;
+}
+
 int nodei_digests_add(struct nodei_row_digests *set, struct nodei_row_digest entry,
                       struct base_err *err)
 {
     BASE_ASSERT(entry.key != 0 && entry.digest % 2 == 1);
+    size_t number = 0;
+    while (number < set->column_set_count && set->column_sets[number] != entry.columns)
+        number++;
+    if (number == set->column_set_count) {
+        const struct nodei_columns **sets = realloc(set->column_sets, (number + 1) * sizeof *sets);
+        if (!sets)
+            return base_err_no_memory(err, "read");
+        set->column_sets = sets;
+        sets[set->column_set_count++] = entry.columns;
+    }
+    entry.key = salt_key(entry.key, number);
+
     if (set->count == (size_t)RUN_PAGES * PAGE_ENTRIES) {
         BASE_TRY(append_pages(&set->runs, set->pages, RUN_PAGES, err));
         memset(set->pages, 0, RUN_PAGES * sizeof *set->pages);
@@ -222,13 +243,11 @@ int nodei_digests_add(struct nodei_row_digests *set, struct nodei_row_digest ent
                      err);
 }
 
-int nodei_digests_visit(struct nodei_row_digests *set, uint64_t key,
-                        int (*visit)(void *ctx, struct nodei_row_digest *entry), void *ctx,
-                        struct base_err *err)
+/* Calls `visit` for the entries with a stored key, in memory and in the merged table. */
+static int visit_key(struct nodei_row_digests *set, uint64_t key,
+                     int (*visit)(void *ctx, struct nodei_row_digest *entry), void *ctx,
+                     struct base_err *err)
 {
-    if (set->runs.page_count)
-        BASE_TRY(merge_runs(set, err));
-
     for (size_t step = 0; set->page_count && step < PAGE_SLOTS; step++) {
         struct nodei_row_digest *slot =
             &set->pages[get_page_number(key, set->page_count)].slots[get_slot_number(key, step)];
@@ -257,11 +276,24 @@ int nodei_digests_visit(struct nodei_row_digests *set, uint64_t key,
     return BASE_OK;
 }
 
+int nodei_digests_visit(struct nodei_row_digests *set, uint64_t key,
+                        int (*visit)(void *ctx, struct nodei_row_digest *entry), void *ctx,
+                        struct base_err *err)
+{
+    if (set->runs.page_count)
+        BASE_TRY(merge_runs(set, err));
+
+    for (size_t number = 0; number < set->column_set_count; number++)
+        BASE_TRY(visit_key(set, salt_key(key, number), visit, ctx, err));
+    return BASE_OK;
+}
+
 void nodei_digests_fini(struct nodei_row_digests *set)
 {
     close_file(&set->runs);
     close_file(&set->merged);
     free(set->removed);
     free(set->pages);
+    free(set->column_sets);
     *set = (struct nodei_row_digests){0};
 }

@@ -1,6 +1,6 @@
 /* A set of row digests for any number of rows. It is a hash table that continues in temporary
  * files, and then needs 32 MiB of memory and two bits for each row. Adding an entry costs
- * sequential writes at most, and finding one costs one read of a file. One thread uses a set at a
+ * sequential writes at most, and finding a row costs one read of a file for each set of columns in use. One thread uses a set at a
  * time. */
 #ifndef NODE_CHECKED_ROW_DIGESTS_H
 #define NODE_CHECKED_ROW_DIGESTS_H
@@ -33,6 +33,8 @@ struct nodei_row_digests {
     struct nodei_digest_file merged; /* one table, with the entries of earlier runs */
     size_t merged_count;             /* at least its used slots */
     uint8_t *removed; /* a bit for each of its slots, because random writes would be slow */
+    const struct nodei_columns **column_sets; /* the distinct `columns` of the entries */
+    size_t column_set_count;
 };
 
 /* Adds `entry`. Returns NOMEM, or an I/O error of a temporary file. */

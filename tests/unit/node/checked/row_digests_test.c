@@ -73,6 +73,23 @@ TEST(every_entry_survives_repeated_merges)
     nodei_digests_fini(&set);
 }
 
+TEST(a_row_may_be_read_with_many_sets_of_columns)
+{
+    enum { SETS = 40, ROWS = 30000 }; /* which are more than two runs */
+    static const long columns[SETS];
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && i < SETS * ROWS; i++)
+        rc = nodei_digests_add(
+            &set,
+            (struct nodei_row_digest){get_key(i % ROWS), 3, (const void *)&columns[i / ROWS], 0},
+            &err);
+    ck_assert_int_eq(rc, BASE_OK);
+
+    for (uint64_t row = 0; row < ROWS; row += 100)
+        ck_assert_uint_eq(find(row), 3 * SETS);
+    nodei_digests_fini(&set);
+}
+
 TEST(a_failed_merge_loses_nothing)
 {
     add_rows(0, RUN + 1);
