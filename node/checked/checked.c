@@ -11,7 +11,7 @@
 #include "node/session/sql_writes.h"
 
 #define MERGE_BYTES ((size_t)512 << 10) /* of new writes, which are then merged by partition */
-#define CHUNK_READ_BYTES ((size_t)8 << 20)
+#define CHUNK_READ_BYTES ((size_t)4 << 20)
 
 /* Opens a read, and records its rows if a write may depend on them. */
 static int open_recorded(struct node_read *read, struct base_err *err)

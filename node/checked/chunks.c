@@ -34,8 +34,8 @@ struct nodei_chunk {
 
 size_t nodei_fit_chunk(const struct node_session *session, size_t size)
 {
-    const uint64_t half = session->checks.cluster_size_max / 2;
-    return half && half < size ? (size_t)half : size;
+    const uint64_t quarter = session->checks.cluster_size_max / 4;
+    return quarter && quarter < size ? (size_t)quarter : size;
 }
 
 bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries)

@@ -9,7 +9,7 @@
 struct node_session;
 struct node_write_request;
 
-/* Returns `size` in bytes, or half of the cluster's limit on a transaction if that is less. A node
+/* Returns `size` in bytes, or a quarter of the cluster's limit on a transaction if that is less. A node
  * with little memory has a lower limit, which it enforces for a client that connects as a role. */
 size_t nodei_fit_chunk(const struct node_session *session, size_t size);
 

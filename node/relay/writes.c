@@ -186,9 +186,17 @@ static int restrict_rows(struct nodei_served_txn *served, struct model_transacti
     read->is_masked = visible->is_masked;
     if (!exec->may_grow || exec->may_grow(exec))
         return BASE_OK;
+
+    /* A connection gets a quarter of the pool, so a retry cannot help a transaction that needs most
+     * of that itself. */
+    const struct node_settings *settings = &nodei_relayed_of(exec)->context.node->settings;
+    if (served->out->len > settings->native_response_data_max / 8)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "the rows of the transaction exceed the node's memory for results: "
+                            "read less in it, raise memory_limit, or SELECT "
+                            "ringlet_batch('unlogged'), which is not atomic");
     return base_err_set(err, BASE_E_OVERLOADED,
-                        "the rows of the transaction exceed the memory available for results; "
-                        "nothing was written: read less in it, or retry");
+                        "other results have taken the memory for the transaction's rows; retry");
 }
 
 static void end_transaction(struct transaction *t)

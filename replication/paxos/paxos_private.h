@@ -49,8 +49,8 @@ struct repli_vote;
 #define REPLI_PAXOS_LEASE_NS (UINT64_C(100) * 1000000u)
 #define REPLI_PAXOS_RECOVER_NS (UINT64_C(400) * 1000000u)
 #define REPLI_PAXOS_RECOVER_MAX_NS (UINT64_C(10) * 1000000000u)
-#define REPLI_PAXOS_PAUSE_NS                                                                       \
-    UINT64_C(1000000000)                /* the least lease of a transaction that may pause */
+/* The least lease of a transaction that may pause. */
+#define REPLI_PAXOS_PAUSE_NS UINT64_C(1000000000)
 #define REPLI_PAXOS_RECOVERIES_MAX 256u /* no recovery round starts beside this many proposals */
 
 /* Returns the actual length of a lease or a recovery delay whose nominal length is `ns`. */

@@ -129,7 +129,7 @@ struct serveri_native_request {
     unsigned tries; /* retries after a concurrent schema change */
     /* bytes charged to the request pool and to the response pool */
     size_t charged_bytes, response_charged_bytes;
-    size_t arena_at_start;              /* size of `arena` before execution */
+    size_t arena_at_start;              /* bytes of `arena` that do not count as a result */
     struct base_buf body;               /* a copy, as the receive buffer is shared */
     struct base_arena arena;            /* for parsing and execution */
     struct base_buf rows, paging_state; /* buffers for the result */

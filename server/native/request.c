@@ -424,6 +424,7 @@ static bool handle_start_result(struct serveri_native_request *r, int rc,
         return false;
     }
     charge_request(r); /* now including parsed statements and mutations */
+    r->arena_at_start = r->arena.size_bytes;
     r->started = progress == CQL_PENDING;
     return !r->started;
 }
