@@ -10,8 +10,8 @@
  * A request consists of:
  *  - flags u8 (remote_txn.c). Bits 4 to 7 are the consistency level, or 0 for LOCAL_QUORUM.
  *  - with HAS_DIGEST, the digest of the pages that the client has seen (16 bytes)
- *  - `hold`, `wait_ns` and `kept_count` of struct model_transaction, as varints. Without HAS_DIGEST,
- *    `coming_len` takes the place of `kept_count`; release 0.7.0 ignores it.
+ *  - `hold`, `wait_ns` and `kept_count` of struct model_transaction, as varints. Without
+ *    HAS_DIGEST, `coming_len` takes the place of `kept_count`; release 0.7.0 ignores it.
  *  - reads: count varint, then for each a varint length and an encoded model_command
  *  - mutations: count varint, bytes
  *

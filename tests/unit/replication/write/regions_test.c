@@ -384,12 +384,32 @@ static void begin_committed(struct wt_write *t, int consistency, bool has_twin)
     repli_event_end(w.nodes[0].repl);
 }
 
-enum { REQUESTS_MAX_BYTES = 1 << 20 };
+enum { REQUESTS_MAX_BYTES = 1 << 20, SMALL_REQUESTS = 64 /* which together reach it */ };
 
 static void limit_requests(struct cluster_options *o)
 {
     o->config.requests_max_bytes = REQUESTS_MAX_BYTES;
     o->config.repair_interval_ns = 0;
+}
+
+TEST(large_requests_leave_small_ones_a_quarter_of_the_limit)
+{
+    const size_t small = REQUESTS_MAX_BYTES / SMALL_REQUESTS;
+    size_t count = 0;
+    begin(limit_requests);
+    struct repl *repl = w.nodes[0].repl;
+
+    repli_admit_unconditionally(repl, REQUESTS_MAX_BYTES);
+    ck_assert(!repli_admit(repl, REQUESTS_MAX_BYTES / 8));
+    while (count < SMALL_REQUESTS && repli_admit(repl, small))
+        count++;
+    ck_assert(count > 0 && count <= SMALL_REQUESTS / 4);
+
+    while (count-- > 0)
+        repli_release_admission(repl, small);
+    repli_release_admission(repl, REQUESTS_MAX_BYTES);
+    assert_nothing_in_flight();
+    wt_end();
 }
 
 /* dc1 has the write, dc2 rejects it as outdated, and the coordinator is then too busy to replan it.
@@ -414,9 +434,11 @@ TEST_LOOP(refused_replan_leaves_hints, 0, 2)
 
     /* The rejections arrive before the acceptors begin their recovery. */
     outdate_writes();
-    repli_admit_unconditionally(repl, REQUESTS_MAX_BYTES);
+    for (size_t i = 0; i < SMALL_REQUESTS; i++)
+        repli_admit_unconditionally(repl, REQUESTS_MAX_BYTES / SMALL_REQUESTS);
     cluster_run(&w, 600 * CLUSTER_MS);
-    repli_release_admission(repl, REQUESTS_MAX_BYTES);
+    for (size_t i = 0; i < SMALL_REQUESTS; i++)
+        repli_release_admission(repl, REQUESTS_MAX_BYTES / SMALL_REQUESTS);
     ck_assert_uint_eq(count_copies(1), 3);
 
     cluster_run(&w, 70 * CLUSTER_S);
