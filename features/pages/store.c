@@ -129,8 +129,8 @@ static int end_call(struct store *s, int rc, struct base_err *err)
 
     if (rc == BASE_E_NOSPACE)
         return base_err_set(err, rc,
-                            "the disks of the cluster are full, and nothing was committed; free "
-                            "some space, for example with `ringlet db purge`");
+                            "the disks of the cluster are full; free some space, for "
+                            "example with `ringlet db purge`");
 
     /* This client or a server may have missed a schema change. INVALID also stands for an internal
      * error of a CQL server. */
