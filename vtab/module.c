@@ -292,7 +292,7 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
 
     /* Only the CQL type shows whether an earlier release has created such a column. */
     for (int i = 0; i < recorded.count; i++)
-        recorded.lacks_collations |= recorded.columns[i].type == &model_sql_datetime_us;
+        recorded.lacks_collations |= model_sql_is_datetime_us(recorded.columns[i].type);
 
     int rc = resolve_initial_link(table, create, err);
     if (rc == BASE_OK && create)

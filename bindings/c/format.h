@@ -18,10 +18,15 @@ enum capi_family {
     CAPI_TIME,
     CAPI_DURATION,
     CAPI_INTERVAL,
-    CAPI_LIST, /* this and the following families have children */
+    CAPI_LIST,
     CAPI_MAP,
     CAPI_STRUCT,
 };
+
+static inline bool capi_has_children(enum capi_family family)
+{
+    return family == CAPI_LIST || family == CAPI_MAP || family == CAPI_STRUCT;
+}
 
 struct capi_format {
     const char *code; /* the format string */
@@ -40,7 +45,7 @@ BASE_MUST bool capi_parse_format(const char *text, struct capi_format *out);
 /* Returns the unit in which the values of a type of the kind TIMESTAMP are stored. */
 static inline int64_t capi_get_timestamp_unit_ns(const struct model_type *type)
 {
-    return type == &model_sql_datetime_us ? 1000 : 1000000;
+    return model_sql_is_datetime_us(type) ? 1000 : 1000000;
 }
 
 #endif

@@ -329,7 +329,7 @@ static int widen_once(struct capi_type *type, struct base_arena *arena, enum fit
     char *code = base_arena_strdup(arena, base_slice_str(f.code));
     if (!code)
         return BASE_E_NOMEM;
-    code[2] = type->cql == &model_sql_datetime_us ? 'u' : 'm';
+    code[2] = model_sql_is_datetime_us(type->cql) ? 'u' : 'm';
     capi_type_set_format(type, code);
     return BASE_OK;
 }
@@ -514,9 +514,9 @@ int capi_read_types(struct base_arena *arena, const struct model_schema *schema,
 
     /* A frame may have widened its own time to the default. */
     for (struct capi_type *type = *types; type < *types + table->column_count; type++)
-        if (!type->format.code && (type->cql == &model_sql_datetime_us ||
-                                   (type->cql == &model_sql_time_us && !json.len && !base))) {
-            capi_type_set_format(type, type->cql == &model_sql_time_us ? "ttu" : "tsu:UTC");
+        if (!type->format.code && (model_sql_is_datetime_us(type->cql) ||
+                                   (model_sql_is_time_us(type->cql) && !json.len && !base))) {
+            capi_type_set_format(type, model_sql_is_time_us(type->cql) ? "ttu" : "tsu:UTC");
             type->is_declared = true;
         }
     return read_declared_sizes(arena, table, *types);

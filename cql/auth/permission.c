@@ -125,7 +125,7 @@ struct cql_resource cql_resource_for_reading(const struct model_schema *schema,
 bool cql_resource_identify(struct cql_resource *resource, const struct model_schema *schema,
                            const struct model_schema *system)
 {
-    if (resource->kind == CQL_RESOURCE_ALL_KEYSPACES || resource->kind >= CQL_RESOURCE_ALL_ROLES)
+    if (resource->kind == CQL_RESOURCE_ALL_KEYSPACES || cql_resource_is_role(resource))
         return true;
 
     if (system && model_schema_keyspace(system, resource->keyspace))

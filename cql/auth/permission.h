@@ -112,6 +112,11 @@ bool cql_keyspace_is_replicated_system(struct base_slice keyspace);
 bool cql_keyspace_is_virtual(struct base_slice keyspace);
 /* Returns true for the system tables that every role may read, because drivers need them. */
 bool cql_resource_is_public(const struct cql_resource *resource);
+/* Returns true for a role and for <all roles>. All other resources are data. */
+static inline bool cql_resource_is_role(const struct cql_resource *resource)
+{
+    return resource->kind == CQL_RESOURCE_ALL_ROLES || resource->kind == CQL_RESOURCE_ROLE;
+}
 /* Returns true for the keyspace system_auth and the resources in it. */
 bool cql_resource_is_in_auth_keyspace(const struct cql_resource *resource);
 

@@ -10,6 +10,7 @@ struct cql_statement;
 
 #define CQL_TEXT_LEN_MAX (256u << 20) /* bytes; the size of the largest protocol frame */
 
+/* The two predicates below depend on this order, so a new kind goes among those of its class. */
 enum cql_statement_kind {
     CQL_CREATE_KEYSPACE,
     CQL_ALTER_KEYSPACE,
@@ -50,6 +51,11 @@ enum cql_statement_kind {
 };
 #define CQL_STATEMENT_KIND_COUNT (CQL_UNSUPPORTED + 1)
 
+/* Returns true for the statements that change the schema, and for TRUNCATE and USE. */
+static inline bool cql_is_ddl_statement(enum cql_statement_kind kind)
+{
+    return kind <= CQL_SECURITY_LABEL;
+}
 /* Returns true for the statements that change or list roles and permissions. */
 static inline bool cql_is_role_statement(enum cql_statement_kind kind)
 {

@@ -258,7 +258,7 @@ static int check_storage_attached(struct cqli_analysis *a, const struct model_co
                                   const struct model_index *index)
 {
     const struct model_type *type = model_index_get_term_type(column->type, index->target);
-    if (index->named_options && column->kind < MODEL_COLUMN_STATIC)
+    if (index->named_options && model_column_is_key(column))
         return base_err_set(a->err, BASE_E_INVALID,
                             "Analysis options are not supported on primary key columns; create the "
                             "index on %.*s without options",

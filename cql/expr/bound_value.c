@@ -31,7 +31,7 @@ static int explain_invalid_value(const struct model_type *type, struct base_slic
     char text[CQLI_TYPE_TEXT_SIZE];
     struct model_elements it;
     const bool fields = model_type_has_fields(type);
-    if (type->kind < MODEL_TYPE_LIST)
+    if (model_type_is_scalar(type))
         return model_scalar_report_invalid(type, bytes, err);
 
     /* The error of a composite value is that of its first invalid element. */

@@ -27,7 +27,7 @@ enum cqli_match cqli_type_match(const struct model_type *to, const struct model_
 {
     if (cqli_type_same(to, from))
         return CQLI_MATCH_EXACT;
-    if (to->kind < MODEL_TYPE_LIST)
+    if (model_type_is_scalar(to))
         return model_scalar_is_assignable(to, from) ? CQLI_MATCH_WEAK : CQLI_MATCH_NONE;
 
     const bool fields = to->kind == MODEL_TYPE_TUPLE;

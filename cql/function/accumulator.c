@@ -25,7 +25,7 @@ static bool is_arbitrary_precision(const struct model_type *type)
 void cqli_accumulator_init(struct cqli_accumulator *a, struct base_arena *arena,
                            enum cqli_aggregate op, const struct model_type *type)
 {
-    BASE_ASSERT(op < CQLI_SUM || model_type_is_number(type));
+    BASE_ASSERT(!cqli_aggregate_adds(op) || model_type_is_number(type));
     *a = (struct cqli_accumulator){.op = op, .type = type};
     base_buf_init_in_arena(&a->value, arena, SIZE_MAX / 4);
 }
@@ -92,7 +92,7 @@ static void add_float(struct cqli_accumulator *a, double v)
 int cqli_accumulator_add(struct cqli_accumulator *a, struct base_slice value, struct base_err *err)
 {
     const struct cql_value given = {.bytes = value};
-    if (a->op >= CQLI_SUM && cqli_value_is_missing(a->type, &given))
+    if (cqli_aggregate_adds(a->op) && cqli_value_is_missing(a->type, &given))
         return BASE_OK; /* an empty number counts as null */
 
     a->count++;

@@ -249,7 +249,7 @@ int cqli_aggregate_prepare(struct cqli_scope *scope, const struct cql_term *call
                             "Cannot infer type of argument %s in call to function system.%s: use "
                             "type casts to disambiguate",
                             cqli_format_term(arg, text), function->name);
-    if (function->op >= CQLI_SUM && !model_type_is_number(type))
+    if (cqli_aggregate_adds(function->op) && !model_type_is_number(type))
         return base_err_set(p->err, BASE_E_INVALID,
                             "Invalid call to function %s, none of its type signatures match "
                             "(expected a numeric type, got %s)",

@@ -12,6 +12,12 @@ struct cqli_eval;
 
 enum cqli_aggregate { CQLI_COUNT, CQLI_MIN, CQLI_MAX, CQLI_SUM, CQLI_AVG };
 
+/* Returns true for the aggregates that add their values, which must therefore be numbers. */
+static inline bool cqli_aggregate_adds(enum cqli_aggregate op)
+{
+    return op == CQLI_SUM || op == CQLI_AVG;
+}
+
 /* The state of one aggregate. The caller owns the struct. A retained value is copied to a buffer in
  * the arena, which is reused. */
 struct cqli_accumulator {

@@ -72,7 +72,7 @@ static int run_to_json(const struct cqli_expr *call, const struct cql_value *arg
     const struct model_type *type = call->items[0]->type;
     if (cqli_value_is_missing(type, &args[0]) &&
         (args[0].state != CQL_VALUE_SET ||
-         (type->kind < MODEL_TYPE_LIST && type->kind != MODEL_TYPE_DURATION)))
+         (model_type_is_scalar(type) && type->kind != MODEL_TYPE_DURATION)))
         return cqli_eval_copy(eval, "null", 4, out);
     base_buf_init(&json, CQLI_VALUE_LEN_MAX);
     return cqli_eval_finish_buffer(

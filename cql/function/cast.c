@@ -22,7 +22,7 @@ static bool can_cast(const struct model_type *from, const struct model_type *to)
     if (model_type_is_textual(from))
         return from->kind == MODEL_TYPE_ASCII && to->kind == MODEL_TYPE_TEXT;
     if (model_type_is_textual(to))
-        return from->kind < MODEL_TYPE_LIST && from->kind != MODEL_TYPE_BLOB &&
+        return model_type_is_scalar(from) && from->kind != MODEL_TYPE_BLOB &&
                from->kind != MODEL_TYPE_DURATION;
     if (model_type_is_number(from))
         return model_type_is_number(to) && to->kind != MODEL_TYPE_COUNTER;
@@ -117,7 +117,7 @@ int cqli_cast_prepare(struct cqli_scope *scope, const struct cql_term *term,
     char text[CQLI_TERM_TEXT_SIZE], type[CQLI_TYPE_TEXT_SIZE];
 
     int rc = cqli_parse_type_name(scope, term->text, &to);
-    if (rc == BASE_E_INVALID || (rc == BASE_OK && to->kind >= MODEL_TYPE_LIST))
+    if (rc == BASE_E_INVALID || (rc == BASE_OK && !model_type_is_scalar(to)))
         /* Cassandra's grammar allows only native types */
         return base_err_set(scope->prepare->err, BASE_E_SYNTAX,
                             "CAST requires a native target type, got %.*s",

@@ -68,7 +68,8 @@ static int check_operator(struct cqli_prepare *p, const struct cql_relation *par
                           struct cqli_condition *c)
 {
     const struct model_type *type = c->type;
-    if (parsed->op > CQL_OP_CONTAINS_KEY)
+    const bool is_condition_op = parsed->op <= CQL_OP_CONTAINS_KEY; /* as in model_condition_op */
+    if (!is_condition_op)
         return base_err_set(p->err, BASE_E_INVALID, "%s is not supported in IF conditions",
                             parsed->op == CQL_OP_LIKE ? "LIKE" : "IS NOT NULL");
 

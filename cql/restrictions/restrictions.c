@@ -247,12 +247,18 @@ static int prepare_like(struct cqli_prepare *p, const struct cql_relation *relat
                         BASE_SLICE_ARG(column->name));
 }
 
+static bool is_equality_or_bound(enum cql_operator op)
+{
+    return op == CQL_OP_EQ || op == CQL_OP_LT || op == CQL_OP_LE || op == CQL_OP_GT ||
+           op == CQL_OP_GE;
+}
+
 /* Makes the new restriction `r` an equality or a one-sided slice. Returns its operand, which the
  * caller prepares, or NULL if memory is exhausted. */
 static struct cqli_operand *begin_comparison(struct cqli_prepare *p, enum cql_operator op,
                                              struct cqli_restriction *r)
 {
-    BASE_ASSERT(op <= CQL_OP_GE && op != CQL_OP_NE);
+    BASE_ASSERT(is_equality_or_bound(op));
     if (op == CQL_OP_EQ) {
         r->kind = CQLI_RESTRICTION_EQ;
         r->operands = base_arena_zalloc(p->arena, sizeof *r->operands);
@@ -380,7 +386,7 @@ static int add_token_relation(struct cqli_prepare *p, struct cqli_restrictions *
     BASE_TRY(added ? check_token_columns(p, relation) : cqli_prepare_no_memory(p));
     added->count = (uint32_t)p->table->partition_key_count;
 
-    if (relation->op > CQL_OP_GE || relation->op == CQL_OP_NE)
+    if (!is_equality_or_bound(relation->op))
         return base_err_set(p->err, BASE_E_INVALID, "%s cannot be used with the token function",
                             cqli_operator_text(relation->op));
 

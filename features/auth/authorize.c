@@ -123,7 +123,7 @@ static bool is_granted(const struct authi_grants *grants, enum cql_permission pe
 /* Returns true if the permission gives access neither to a role nor to system_auth. */
 static bool is_ordinary(enum cql_permission permission, const struct cql_resource *resource)
 {
-    return permission != CQL_PERMISSION_BACKUP && resource->kind < CQL_RESOURCE_ALL_ROLES &&
+    return permission != CQL_PERMISSION_BACKUP && !cql_resource_is_role(resource) &&
            !cql_resource_is_in_auth_keyspace(resource);
 }
 

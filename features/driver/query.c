@@ -82,7 +82,7 @@ static int run_statement(struct node_session *session, struct base_slice text,
                     .timestamp_us = node_timestamp(node)},
     };
 
-    if (exec->prepared->kind <= CQL_SECURITY_LABEL) /* a schema change, TRUNCATE or USE */
+    if (cql_is_ddl_statement(exec->prepared->kind))
         return driveri_run_ddl(node->foreign, session, &query, driveri_get_keyspace(session),
                                exec->arena, reply, &exec->err);
 

@@ -70,8 +70,8 @@ static bool is_same_column(const struct model_column *old, const struct model_co
     if (old->kind != column->kind || old->position != column->position ||
         old->descending != column->descending)
         return false;
-    return column->kind >= MODEL_COLUMN_STATIC ? is_evolved_type(old->type, column->type)
-                                               : model_type_equal(old->type, column->type);
+    return !model_column_is_key(column) ? is_evolved_type(old->type, column->type)
+                                        : model_type_equal(old->type, column->type);
 }
 
 /* Gives a table and its unchanged columns the ids that they had in the snapshot `before`. The
@@ -115,7 +115,7 @@ static int reuse_previous_ids(const struct model_schema *before, struct base_are
             last_id = columns[i].id = same && (!keeps_order || old_column->id > last_id)
                                           ? old_column->id
                                           : table->next_column_id++;
-        same_key = same_key && (same || columns[i].kind >= MODEL_COLUMN_STATIC);
+        same_key = same_key && (same || !model_column_is_key(&columns[i]));
     }
 
     if (!same_key)

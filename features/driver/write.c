@@ -403,7 +403,8 @@ static int decode_conditions(struct write_state *w, struct base_slice encoded)
             return corrupt_mutation(w);
         if (c->kind == MODEL_CONDITION_FETCH ||
             (c->kind == MODEL_CONDITION_COLUMN &&
-             (c->element != MODEL_CONDITION_WHOLE || c->op > MODEL_CONDITION_NE)))
+             (c->element != MODEL_CONDITION_WHOLE ||
+              (c->op != MODEL_CONDITION_EQ && c->op != MODEL_CONDITION_NE))))
             return refuse_condition(w);
     }
 

@@ -477,8 +477,8 @@ static int apply_command_filters(struct model_vectors *v, struct model_rows *row
             .column = model_table_column_by_id(v->table, filter->column),
             .test = test_command_filter,
             .ctx = &(struct command_filter){rows, i},
-            .operand =
-                op > MODEL_FILTER_GE || filter->analysis ? (struct base_slice){0} : filter->operand,
+            .operand = model_filter_is_comparison(op) && !filter->analysis ? filter->operand
+                                                                           : (struct base_slice){0},
             .holds_below = model_filter_accepts_order(op, -1),
             .holds_above = model_filter_accepts_order(op, 1),
         };

@@ -500,7 +500,7 @@ int model_indexer_emit_null_terms(const struct model_indexer *ix, struct base_sl
         const struct index_def *e = &ix->entries[i];
         bool may_be_null;
         if (e->kind != MODEL_COLUMN_REGULAR || e->analysis || e->delimiter.len ||
-            e->type->kind >= MODEL_TYPE_LIST)
+            !model_type_is_scalar(e->type))
             continue;
         BASE_TRY(check_null(e, &row, &may_be_null));
         if (may_be_null)

@@ -7,7 +7,7 @@
 
 bool model_rank_supports(const struct model_column *column)
 {
-    return column && column->type->kind < MODEL_TYPE_LIST &&
+    return column && model_type_is_scalar(column->type) &&
            column->type->kind != MODEL_TYPE_DURATION && column->type->kind != MODEL_TYPE_COUNTER;
 }
 

@@ -74,7 +74,8 @@ static bool is_op_valid_for_type(enum model_filter_op op, const struct model_typ
         return type->kind == MODEL_TYPE_MAP && model_type_is_multicell(type);
     if (op == MODEL_FILTER_LIKE)
         return model_type_is_textual(type);
-    return op <= MODEL_FILTER_IN && !model_type_is_multicell(type);
+    return (model_filter_is_comparison(op) || op == MODEL_FILTER_IN) &&
+           !model_type_is_multicell(type);
 }
 
 /* Returns the type of the filter's operand, or of each of its values for IN. */

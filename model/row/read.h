@@ -46,6 +46,11 @@ static inline enum model_filter_op model_filter_strip_not(enum model_filter_op o
         return op;
     return (enum model_filter_op)(op - MODEL_FILTER_NOT_CONTAINS + MODEL_FILTER_CONTAINS);
 }
+/* Returns whether the operator compares a whole value with a single operand. */
+static inline bool model_filter_is_comparison(enum model_filter_op op)
+{
+    return op <= MODEL_FILTER_GE;
+}
 /* Returns whether a comparison, EQ to GE, holds for a value that has the given order to its
  * operand. */
 static inline bool model_filter_accepts_order(enum model_filter_op op, int order)

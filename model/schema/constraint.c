@@ -285,8 +285,10 @@ int modeli_checks_compile(struct base_arena *arena, struct model_table *table, s
 /* Returns true for two lower bounds or two upper bounds. */
 static bool are_on_same_side(enum model_check_op x, enum model_check_op y)
 {
-    return x >= MODEL_CHECK_LT && y >= MODEL_CHECK_LT &&
-           (x >= MODEL_CHECK_GT) == (y >= MODEL_CHECK_GT);
+    if (x == MODEL_CHECK_LT || x == MODEL_CHECK_LE)
+        return y == MODEL_CHECK_LT || y == MODEL_CHECK_LE;
+    return (x == MODEL_CHECK_GT || x == MODEL_CHECK_GE) &&
+           (y == MODEL_CHECK_GT || y == MODEL_CHECK_GE);
 }
 
 int model_check_implies(const struct model_column *column, const struct model_check_term *a,

@@ -210,7 +210,7 @@ static const char *validate_index(const struct model_table *table, size_t at)
         index->analysis & ~index->named_options)
         return "invalid options";
     if (index->named_options &&
-        (!index->index_class.len || column->kind < MODEL_COLUMN_STATIC ||
+        (!index->index_class.len || model_column_is_key(column) ||
          !model_type_is_textual(model_index_get_term_type(column->type, index->target))))
         return "options require a storage-attached index on text outside the primary key";
     return index->metric || index->metric_spelling ? validate_vector_index(table, index, column)

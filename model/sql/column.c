@@ -130,13 +130,13 @@ int model_sql_convert(const struct model_type *type, const struct model_sql_valu
                       model_sql_check *check, struct base_buf *out, struct base_err *err)
 {
     const size_t start = out->len;
-    if (!modeli_is_scalar(type) && (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON))
+    if (!model_type_is_scalar(type) && (in->kind == MODEL_SQL_TEXT || in->kind == MODEL_SQL_JSON))
         return convert_json(type, in->bytes, check, out, err);
     BASE_TRY(check(type, in, err));
     int rc = model_value_from_sql(type, in, out, err);
     if (rc == BASE_OK && type->kind == MODEL_TYPE_FLOAT && out->len > start)
         rc = check_float(type, in, base_slice(out->data + start, out->len - start), err);
-    if (rc == BASE_OK && type == &model_sql_datetime_us && out->len > start &&
+    if (rc == BASE_OK && model_sql_is_datetime_us(type) && out->len > start &&
         !modeli_refine_timestamp(in, out->data + start))
         rc = base_err_set(err, BASE_E_INVALID, "the time is out of range");
     if (rc != BASE_OK)

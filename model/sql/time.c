@@ -6,14 +6,15 @@
 
 #include <math.h>
 
-const struct model_type model_sql_datetime = {.kind = MODEL_TYPE_TIMESTAMP};
-const struct model_type model_sql_datetime_us = {.kind = MODEL_TYPE_TIMESTAMP};
-const struct model_type model_sql_time = {.kind = MODEL_TYPE_TIME};
-const struct model_type model_sql_time_us = {.kind = MODEL_TYPE_TIME};
+const struct model_type model_sql_datetime = {MODEL_TYPE_TIMESTAMP, .time_form = MODEL_FORM_SQL};
+const struct model_type model_sql_datetime_us = {MODEL_TYPE_TIMESTAMP,
+                                                 .time_form = MODEL_FORM_SQL_US};
+const struct model_type model_sql_time = {MODEL_TYPE_TIME, .time_form = MODEL_FORM_SQL};
+const struct model_type model_sql_time_us = {MODEL_TYPE_TIME, .time_form = MODEL_FORM_SQL_US};
 
 const struct model_type *model_sql_get_cql_type(const struct model_type *type)
 {
-    return type == &model_sql_datetime_us ? model_type_scalar(MODEL_TYPE_BIGINT) : type;
+    return model_sql_is_datetime_us(type) ? model_type_scalar(MODEL_TYPE_BIGINT) : type;
 }
 
 /* From SQL. */
@@ -48,7 +49,7 @@ int model_sql_locate(const struct model_type *type, const struct model_sql_value
 {
     const size_t start = out->len;
     BASE_TRY(model_operand_from_sql(type, in, operand, out, err));
-    if (type != &model_sql_datetime_us || out->len == start)
+    if (!model_sql_is_datetime_us(type) || out->len == start)
         return BASE_OK;
 
     if (modeli_refine_timestamp(in, out->data + start)) {
@@ -93,12 +94,11 @@ int model_sql_from_column(const struct model_type *type, struct base_slice value
                           struct base_err *err)
 {
     const size_t start = scratch->len;
-    const bool has_us = type == &model_sql_datetime_us || type == &model_sql_time_us;
-    BASE_TRY(type == &model_sql_datetime_us && value.len == sizeof(int64_t)
+    const bool has_us = type->time_form == MODEL_FORM_SQL_US;
+    BASE_TRY(model_sql_is_datetime_us(type) && value.len == sizeof(int64_t)
                  ? print_microseconds((int64_t)base_get_be64(value.data), out, scratch, err)
                  : model_value_to_sql(type, value, out, scratch, err));
-    if (out->kind == MODEL_SQL_NULL ||
-        (!has_us && type != &model_sql_datetime && type != &model_sql_time))
+    if (out->kind == MODEL_SQL_NULL || type->time_form == MODEL_FORM_CQL)
         return BASE_OK;
 
     size_t digits = 9;

@@ -2,9 +2,10 @@
  * values are converted to and from SQL. It is the CQL type, except for the times of a table that
  * SQL or a frame has created, which have one of the instances below.
  *
- * The instances are identified by their addresses, and so must not be copied. Their values sort and
- * are encoded like those of their `kind`, but only model_sql_to_column() and the functions of this
- * header convert them correctly. Those accept any type, are pure and are thread-safe. */
+ * The field `time_form` tells them from the CQL types, to which model_type_copy() reduces them.
+ * Their values sort and are encoded like those of their `kind`, but only model_sql_to_column() and
+ * the functions of this header convert them correctly. Those accept any type, are pure and are
+ * thread-safe. */
 #ifndef MODEL_SQL_TIME_H
 #define MODEL_SQL_TIME_H
 
@@ -18,6 +19,17 @@ extern const struct model_type model_sql_datetime_us;
 extern const struct model_type model_sql_time;
 /* The same, except that a fraction has at least six digits. */
 extern const struct model_type model_sql_time_us;
+
+/* Return true for DATETIME(6) and for TIME(6). `type` may be NULL, as that of a declared column is
+ * if it names a user type. */
+static inline bool model_sql_is_datetime_us(const struct model_type *type)
+{
+    return type && type->time_form == MODEL_FORM_SQL_US && type->kind == MODEL_TYPE_TIMESTAMP;
+}
+static inline bool model_sql_is_time_us(const struct model_type *type)
+{
+    return type && type->time_form == MODEL_FORM_SQL_US && type->kind == MODEL_TYPE_TIME;
+}
 
 /* Returns the CQL type that stores the values of an SQL type. */
 const struct model_type *model_sql_get_cql_type(const struct model_type *type);

@@ -116,10 +116,6 @@ static inline void modeli_copy(uint8_t *to, const uint8_t *from, size_t size)
         memcpy(to, from, size);
 }
 
-static inline bool modeli_is_scalar(const struct model_type *type)
-{
-    return type->kind < MODEL_TYPE_LIST;
-}
 /* Returns true for blob and for custom types, whose values are treated as blobs. */
 static inline bool modeli_is_blob(const struct model_type *type)
 {

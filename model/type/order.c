@@ -200,7 +200,7 @@ int model_order_encode(const struct model_type *type, struct base_slice value, s
 {
     size_t start = out->len;
     bool own_exact = true;
-    const int rc = BASE_LIKELY(modeli_is_scalar(type))
+    const int rc = BASE_LIKELY(model_type_is_scalar(type))
                        ? modeli_explain(type, scalar_put(type, value, out, &own_exact), err)
                        : elements_put(type, value, out, &own_exact, err);
     if (exact)
@@ -214,7 +214,7 @@ int model_order_decode(const struct model_type *type, struct base_reader *in, bo
                        struct base_buf *out, struct base_err *err)
 {
     size_t start = out->len;
-    const int rc = BASE_LIKELY(modeli_is_scalar(type))
+    const int rc = BASE_LIKELY(model_type_is_scalar(type))
                        ? modeli_explain(type, scalar_get(type, in, inverted, out), err)
                        : elements_get(type, in, inverted, out, err);
     if (BASE_UNLIKELY(rc != BASE_OK)) {

@@ -227,14 +227,14 @@ copy_with_params(struct base_arena *arena, const struct model_type *type, bool d
 
 const struct model_type *model_type_copy(struct base_arena *arena, const struct model_type *type)
 {
-    if (modeli_is_scalar(type))
+    if (model_type_is_scalar(type))
         return model_type_scalar(type->kind);
     return copy_with_params(arena, type, true, model_type_copy);
 }
 
 static bool is_deeply_frozen(const struct model_type *type)
 {
-    if (modeli_is_scalar(type))
+    if (model_type_is_scalar(type))
         return true;
     if (!type->frozen)
         return false;
@@ -295,7 +295,7 @@ static bool scalar_can_read(const struct model_type *new_type, const struct mode
     uint32_t kinds = 0;
     for (unsigned i = 0; i <= r; i++)
         kinds |= modeli_kind_of(new_type)->can_read[i];
-    return modeli_is_scalar(old_type) && (kinds & MODELI_KIND_BIT(old_type->kind));
+    return model_type_is_scalar(old_type) && (kinds & MODELI_KIND_BIT(old_type->kind));
 }
 
 bool model_scalar_is_assignable(const struct model_type *to, const struct model_type *from)

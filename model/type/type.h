@@ -59,8 +59,16 @@ enum model_type_kind {
 #undef MODEL_TYPE_EACH
 };
 
+/* Distinguishes the SQL types of times (model/sql/time.h) from the CQL types of the same kind. */
+enum __attribute__((packed)) model_time_form {
+    MODEL_FORM_CQL,    /* every CQL type */
+    MODEL_FORM_SQL,    /* a timestamp or a time, spelled as SQLite's functions spell it */
+    MODEL_FORM_SQL_US, /* the same, with the precision of DATETIME(6) or TIME(6) */
+};
+
 struct model_type {
     enum model_type_kind kind;
+    enum model_time_form time_form;
     bool frozen;          /* collections and UDTs; tuples and vectors are always frozen */
     uint32_t param_count; /* list, set, vector: 1; map: 2; tuple, UDT: number of fields */
     const struct model_type *const *params; /* the element, key and value, or field types */
@@ -127,6 +135,11 @@ extern const struct model_type_traits *const model_type_traits[MODEL_TYPE_KINDS]
 /* Returns the static instance of a scalar kind, or NULL if `kind` has parameters or is unknown. */
 const struct model_type *model_type_scalar(enum model_type_kind kind);
 
+/* Returns whether the type has no parameters. That includes a custom type. */
+static inline bool model_type_is_scalar(const struct model_type *type)
+{
+    return type->kind < MODEL_TYPE_LIST;
+}
 static inline bool model_type_is_collection(const struct model_type *type)
 {
     return type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_MAP ||

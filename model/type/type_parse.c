@@ -217,7 +217,7 @@ static int frozen(struct parser *p, const struct model_type **out)
     BASE_TRY(parse_type(p, &inner));
     if (!accept_char(p, '>'))
         return report_syntax_error(p, "'>'");
-    if (modeli_is_scalar(inner))
+    if (model_type_is_scalar(inner))
         return base_err_set(
             p->err, BASE_E_SYNTAX,
             "frozen<> is only allowed on collections, tuples, and user-defined types (got %s)",

@@ -153,8 +153,8 @@ static int validate_elements(const struct model_type *type, struct base_slice va
 int model_value_validate(const struct model_type *type, struct base_slice value,
                          struct base_err *err)
 {
-    return modeli_is_scalar(type) ? validate_scalar(type, value, err)
-                                  : validate_elements(type, value, err);
+    return model_type_is_scalar(type) ? validate_scalar(type, value, err)
+                                      : validate_elements(type, value, err);
 }
 
 /* Comparison. */
@@ -201,8 +201,8 @@ int model_value_compare(const struct model_type *type, struct base_slice a, stru
         return compare_tuples(type, a, b);
     if (a.len == 0 || b.len == 0) /* the empty value sorts first */
         return (a.len != 0) - (b.len != 0);
-    return modeli_is_scalar(type) ? modeli_kind_of(type)->compare(a, b)
-                                  : compare_collections(type, a, b);
+    return model_type_is_scalar(type) ? modeli_kind_of(type)->compare(a, b)
+                                      : compare_collections(type, a, b);
 }
 
 int model_collection_search(const struct model_type *type, struct base_slice collection,
@@ -378,7 +378,7 @@ static int normalize(const struct model_type *type, struct base_slice value, str
     if (type->kind == MODEL_TYPE_DURATION && value.len) /* its vints may not be minimal */
         return model_duration_decode(value, &duration) ? model_duration_encode(&duration, out)
                                                        : BASE_E_CORRUPT;
-    if (modeli_is_scalar(type))
+    if (model_type_is_scalar(type))
         return base_buf_put_slice(out, value);
 
     if (!model_elements_begin(&it, type, value))

@@ -137,7 +137,7 @@ static int read_member(struct from_json *f, const struct model_type *map,
     BASE_TRY(modeli_explain(map, modeli_element_begin(map, out), f->err));
     BASE_TRY(read_string(f, map, token));
     const struct base_slice key = base_buf_view(&f->text);
-    BASE_TRY(modeli_is_scalar(type)
+    BASE_TRY(model_type_is_scalar(type)
                  ? read_scalar_text(f, type, key, out)
                  : modeli_value_from_json(type, key, f->rules, f->check, out, f->err));
     BASE_TRY(modeli_explain(map, modeli_element_end(map, type, out, at), f->err));
@@ -302,11 +302,11 @@ static int read_value(struct from_json *f, const struct model_type *type,
              wanted = type->kind == MODEL_TYPE_TUPLE ? type->param_count : type->dimension;
 
     if (token->kind == BASE_JSON_STRING && f->rules == MODEL_JSON_OF_CQL && !f->is_embedded &&
-        !modeli_is_scalar(type))
+        !model_type_is_scalar(type))
         return read_embedded_document(f, type, token, out);
     f->is_embedded = false;
 
-    if (modeli_is_scalar(type))
+    if (model_type_is_scalar(type))
         return read_scalar(f, type, token, out);
     if (model_type_is_collection(type))
         return read_collection(f, type, token, out);
@@ -354,7 +354,7 @@ int modeli_value_from_json(const struct model_type *type, struct base_slice json
     if (rc == BASE_OK)
         return BASE_OK;
     out->len = start;
-    if (rc == BASE_E_SYNTAX || !modeli_is_scalar(type)) {
+    if (rc == BASE_E_SYNTAX || !model_type_is_scalar(type)) {
         char name[200];
         return base_err_wrap(err, rc, "%s", modeli_format_type(type, name, sizeof name));
     }

@@ -141,7 +141,7 @@ int model_value_from_sql(const struct model_type *type, const struct model_sql_v
 {
     size_t start = out->len;
 
-    if (!modeli_is_scalar(type)) {
+    if (!model_type_is_scalar(type)) {
         if (in->kind == MODEL_SQL_BLOB && type->kind == MODEL_TYPE_VECTOR &&
             type->params[0]->kind == MODEL_TYPE_FLOAT)
             return vector_from_blob(type, in->bytes, out, err);
@@ -234,7 +234,7 @@ int model_operand_from_sql(const struct model_type *type, const struct model_sql
 
     if (in->kind == MODEL_SQL_NULL || (in->kind == MODEL_SQL_REAL && isnan(in->real)))
         *operand = MODEL_OPERAND_NONE; /* SQLite treats NaN as NULL */
-    else if (!modeli_is_scalar(type))
+    else if (!model_type_is_scalar(type))
         rc = model_value_from_sql(type, in, out, NULL);
     else if (in->kind == MODEL_SQL_INTEGER)
         rc = convert_integer_operand(type, in->integer, operand, out);
@@ -306,7 +306,7 @@ int model_value_to_sql(const struct model_type *type, struct base_slice value,
     /* All other values are printed: scalars as text, and the others as JSON. */
     if (value.len == 0 && modeli_type_has_empty(type))
         return BASE_OK;
-    const bool scalar = modeli_is_scalar(type);
+    const bool scalar = model_type_is_scalar(type);
     int rc = scalar ? modeli_scalar_to_text(type, value, scratch)
                     : modeli_value_print(type, value, MODELI_JSON_SQL, scratch, err);
     if (rc == BASE_OK) {

@@ -15,7 +15,7 @@ int modeli_scalar_from_text(const struct model_type *type, struct base_slice tex
                             struct base_buf *out)
 {
     const struct modeli_kind *kind = modeli_kind_of(type);
-    BASE_ASSERT(modeli_is_scalar(type));
+    BASE_ASSERT(model_type_is_scalar(type));
     if (kind->traits.empty != MODEL_EMPTY_STRING) {
         text = modeli_trim(text);
         if (text.len == 0)
@@ -48,7 +48,7 @@ static int read_field(const struct model_type *tuple, const struct model_type *t
     struct base_buf plain, value;
     if (base_slice_equal(text, BASE_SLICE_LIT("@")))
         return model_element_put(tuple, type, (struct base_slice){0}, true, out);
-    if (!modeli_is_scalar(type) && type->kind != MODEL_TYPE_TUPLE)
+    if (!model_type_is_scalar(type) && type->kind != MODEL_TYPE_TUPLE)
         return BASE_E_INVALID;
 
     base_buf_init(&plain, text.len + 2);
@@ -174,7 +174,7 @@ static int put_elements(const struct model_type *type, struct base_slice value,
 static int put_key(const struct model_type *type, struct base_slice value, enum modeli_style style,
                    struct base_buf *out)
 {
-    if (modeli_is_scalar(type))
+    if (model_type_is_scalar(type))
         return put_json_scalar(type, value, style, true, out);
     struct base_buf json;
     base_buf_init(&json, out->len_max);
@@ -229,7 +229,7 @@ static int put_element(const struct model_type *type, uint32_t i, struct base_sl
         return may_be_null(type, i) ? base_buf_put_str(out, "null") : BASE_E_CORRUPT;
     if (is_key && style != MODELI_CQL_LITERAL)
         return put_key(inner, element, style, out);
-    if (!modeli_is_scalar(inner))
+    if (!model_type_is_scalar(inner))
         return put_elements(inner, element, style, out);
     return style == MODELI_CQL_LITERAL ? put_literal(inner, element, false, out)
                                        : put_json_scalar(inner, element, style, false, out);
@@ -272,7 +272,7 @@ int modeli_value_print(const struct model_type *type, struct base_slice value,
 {
     size_t start = out->len;
     int rc;
-    if (!modeli_is_scalar(type))
+    if (!model_type_is_scalar(type))
         rc = put_elements(type, value, style, out);
     else if (style == MODELI_CQL_LITERAL)
         rc = put_literal(type, value, true, out);

@@ -118,7 +118,7 @@ enum vtabi_capability {
  * store ceases to be standalone when a member of a cluster takes over its directory. */
 static inline bool vtabi_link_can(const struct vtabi_link *link, enum vtabi_capability capability)
 {
-    if (capability <= VTABI_ALTER_LOCALLY)
+    if (capability == VTABI_OWN_TABLES || capability == VTABI_ALTER_LOCALLY)
         return node_is_standalone(link->node);
     return capability == VTABI_PREPARE_CQL ? !node_is_foreign(link->node)
                                            : !node_is_cql_only(link->node);

@@ -99,10 +99,16 @@ int vtabi_txn_advance_snapshot(struct vtabi_link *link, struct base_err *err)
     return rc;
 }
 
+static bool records_transaction_reads(const struct vtabi_link *link)
+{
+    return link->recorded_scope == NODE_READS_TRANSACTION ||
+           link->recorded_scope == NODE_READS_UNKNOWN_START;
+}
+
 bool vtabi_txn_has_reads(struct vtabi_link *link)
 {
     vtabi_txn_discard_ended_reads(link->host);
-    return link->recorded_scope >= NODE_READS_TRANSACTION;
+    return records_transaction_reads(link);
 }
 
 int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err)
@@ -124,7 +130,7 @@ static int check_single_store(const struct vtabi_link *link, bool is_transaction
                               struct base_err *err)
 {
     for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
-        const bool is_used = other->joined_count || other->recorded_scope >= NODE_READS_TRANSACTION;
+        const bool is_used = other->joined_count || records_transaction_reads(other);
         if (other != link &&
             (is_transactional ? is_used : other->recorded_scope == NODE_READS_TRANSACTION))
             return base_err_set(err, BASE_E_INVALID,

@@ -148,7 +148,7 @@ static bool sorts_as_stored(const struct planner *p, const struct model_type *ty
 {
     if (model_type_is_textual(type))
         return vtabi_host_is_utf8(p->table->host);
-    return model_type_traits[type->kind]->sql != MODEL_SQL_TEXT ? type->kind < MODEL_TYPE_LIST
+    return model_type_traits[type->kind]->sql != MODEL_SQL_TEXT ? model_type_is_scalar(type)
                                                                 : sql_has_collation(type);
 }
 
@@ -502,7 +502,7 @@ static enum vtabi_op find_filter_op(const struct planner *p, int i)
         op = SQLITE_INDEX_CONSTRAINT_EQ;
     }
 
-    if (!filter_op(op, false) || !column || column->type->kind >= MODEL_TYPE_LIST ||
+    if (!filter_op(op, false) || !column || !model_type_is_scalar(column->type) ||
         column->type->kind == MODEL_TYPE_DURATION)
         return VTABI_OP_NONE;
 
@@ -577,7 +577,7 @@ static bool has_equality_on_unusable_index(const struct planner *p)
         const struct model_column *column = constrained_column(p, i);
         if (column && p->info->aConstraint[i].op == SQLITE_INDEX_CONSTRAINT_EQ &&
             can_use_constraint(p, i) && !sqlite3_vtab_in(p->info, i, -1) &&
-            column->type->kind < MODEL_TYPE_LIST && !find_index(p, i, VTABI_OP_EQ) &&
+            model_type_is_scalar(column->type) && !find_index(p, i, VTABI_OP_EQ) &&
             model_index_find(p->binding->table,
                              &(struct model_filter){.column = column->id, .op = MODEL_FILTER_EQ}))
             return true;

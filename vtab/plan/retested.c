@@ -55,7 +55,7 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &value, err);
     const bool is_exact = operand == MODEL_OPERAND_EXACT;
-    if (rc == BASE_OK && is_exact && type->kind >= MODEL_TYPE_LIST)
+    if (rc == BASE_OK && is_exact && !model_type_is_scalar(type))
         rc = compare_spelling(type, base_buf_view(&value), in, &differs, err);
     else if (is_exact || (comparison != VTABI_EQUALITY && operand != MODEL_OPERAND_NONE))
         differs = has_other_storage_class(table, column, in, is_literal) ||

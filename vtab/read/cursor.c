@@ -935,7 +935,7 @@ static void init_read_command(struct cursor *c)
         node_txn_get_protection(c->link->session, c->binding->table);
     c->has_snapshot = protection == NODE_PROTECT_SNAPSHOT;
     c->notes_values = protection == NODE_PROTECT_VALUES;
-    c->cmd.prefers_own_writes = protection >= NODE_PROTECT_RECORD;
+    c->cmd.prefers_own_writes = protection == NODE_PROTECT_RECORD || c->notes_values;
     c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !c->notes_values;
     c->cmd.precedes_deletion = is_range_of_delete(c);
 

@@ -24,7 +24,7 @@ bool vtabi_can_be_sql_key(const struct model_table *schema, const struct model_c
 
 bool vtabi_is_declared_as(const struct sql_declared_column *declared, const struct model_type *type)
 {
-    if (declared->type == &model_sql_datetime_us)
+    if (model_sql_is_datetime_us(declared->type))
         return type->kind == MODEL_TYPE_BIGINT;
     if (declared->format == SQL_FORMAT_DATETIME)
         return type->kind == MODEL_TYPE_TIMESTAMP;
@@ -56,19 +56,19 @@ static struct sql_declared_column describe_column(const struct model_table *sche
 
     /* A definition is parsed without the user types, so only its scalar types are certain. */
     if (!listed || !(vtabi_is_declared_as(listed, column->type) ||
-                     (keeps_type && column->type->kind < MODEL_TYPE_LIST))) {
+                     (keeps_type && model_type_is_scalar(column->type)))) {
         declared.sql_type = sql_storage_class(column->type);
         declared.collation = sql_collation_name(column->type);
         declared.written_type.len = declared.source_type.len = 0;
         declared.format = SQL_FORMAT_STANDARD;
         declared.type = sql_type;
-        if (sql_type == &model_sql_datetime_us) {
+        if (model_sql_is_datetime_us(sql_type)) {
             declared.sql_type = sql_storage_class(sql_type);
             declared.collation = sql_collation_name(sql_type);
             declared.written_type = BASE_SLICE_LIT("DATETIME");
             declared.source_type = BASE_SLICE_LIT("DATETIME(6)");
             declared.format = SQL_FORMAT_DATETIME;
-        } else if (sql_type == &model_sql_time_us) {
+        } else if (model_sql_is_time_us(sql_type)) {
             declared.written_type = BASE_SLICE_LIT("TIME TEXT");
             declared.source_type = BASE_SLICE_LIT("TIME(6)");
         } else {

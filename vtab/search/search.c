@@ -328,6 +328,12 @@ enum verdict {
     ROW_IS_END,
 };
 
+/* Returns true if neither this row nor a later one of the same read can be a result. */
+static bool ends_rows(enum verdict verdict)
+{
+    return verdict == ROW_IS_TOO_FAR || verdict == ROW_IS_END;
+}
+
 /* Sets c->row to the next row of the ranking or of the scan, and classifies it. */
 static int take_row(struct cursor *c, enum verdict *verdict, struct base_err *err)
 {
@@ -371,7 +377,7 @@ static int widen_first_round(struct cursor *c, struct base_err *err)
             enum verdict verdict;
             BASE_TRY(take_row(c, &verdict, err));
             passed += verdict == ROW_COUNTS;
-            if (passed == s->rows_left || verdict >= ROW_IS_TOO_FAR) {
+            if (passed == s->rows_left || ends_rows(verdict)) {
                 vtabi_ranked_rewind(c->ranked);
                 return BASE_OK;
             }
@@ -447,11 +453,11 @@ int vtabi_search_next(struct cursor *c, struct base_err *err)
     while (verdict == ROW_IS_OMITTED) {
         BASE_TRY(take_row(c, &verdict, err));
         BASE_TRY(track_row(c, &verdict, err));
-        if (verdict >= ROW_IS_TOO_FAR)
+        if (ends_rows(verdict))
             BASE_TRY(begin_missed_rows(c, &verdict, err));
     }
 
-    if (verdict >= ROW_IS_TOO_FAR || (!s->rows_left && s->distance > s->tie_distance))
+    if (ends_rows(verdict) || (!s->rows_left && s->distance > s->tie_distance))
         c->row.live = (struct model_live_row){0};
     else if (s->k)
         s->rows_left -= verdict == ROW_COUNTS;

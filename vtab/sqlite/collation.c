@@ -179,7 +179,7 @@ static int locate_time(const struct model_type *type, const struct model_sql_val
     *operand = found < range->first ? MODEL_OPERAND_BELOW_ALL : MODEL_OPERAND_ROUNDED_DOWN;
     if (found < range->first)
         return BASE_OK;
-    return put_integer_form(type, type == &model_sql_datetime_us ? found * 1000 + 999 : found, out,
+    return put_integer_form(type, model_sql_is_datetime_us(type) ? found * 1000 + 999 : found, out,
                             err);
 }
 

@@ -309,7 +309,7 @@ char *vtabi_strdup(struct base_slice text)
 int vtabi_serialize_key(const struct model_type *type, const struct model_sql_value *in,
                         struct base_buf *out, struct base_err *err)
 {
-    return type == &model_sql_datetime_us ? model_sql_to_column(type, in, out, err)
+    return model_sql_is_datetime_us(type) ? model_sql_to_column(type, in, out, err)
                                           : model_value_from_sql(type, in, out, err);
 }
 

@@ -172,9 +172,9 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     link->probe_range = (struct model_range){ckey, ckey};
     *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
-    cmd->prefers_own_writes =
-        !w->has_writetime &&
-        node_txn_get_protection(link->session, w->schema) >= NODE_PROTECT_RECORD;
+    const enum node_protection protection = node_txn_get_protection(link->session, w->schema);
+    cmd->prefers_own_writes = !w->has_writetime && (protection == NODE_PROTECT_RECORD ||
+                                                    protection == NODE_PROTECT_VALUES);
     cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;

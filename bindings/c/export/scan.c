@@ -151,8 +151,8 @@ static int add_filter(struct scan *s, const struct ringlet_filter *filter, struc
 
     const struct model_column *column;
     BASE_TRY(capi_plan_use_column(&s->plan, base_slice_str(filter->column), &column, err));
-    const int rc = parse_operands(&s->arena, column->type, filter->value, op >= MODEL_FILTER_IN,
-                                  &operands, &count, err);
+    const int rc = parse_operands(&s->arena, column->type, filter->value,
+                                  !model_filter_is_comparison(op), &operands, &count, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "filter on column %s", filter->column);
     for (size_t i = 0; i < count; i++)

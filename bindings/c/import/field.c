@@ -87,7 +87,7 @@ static int parse_field(struct base_arena *arena, const struct ArrowSchema *schem
         BASE_TRY(apply_extension(extension, out, err));
 
     if (schema->n_children < 0 || (schema->n_children && !schema->children) ||
-        (family != CAPI_STRUCT && schema->n_children != (family >= CAPI_LIST)) ||
+        (family != CAPI_STRUCT && schema->n_children != capi_has_children(family)) ||
         (schema->dictionary && family != CAPI_SIGNED && family != CAPI_UNSIGNED))
         return report_inconsistent(err, "the children of a schema do not match its format");
 
@@ -123,7 +123,8 @@ int capi_parse_frame(struct base_arena *arena, const struct ArrowSchema *schema,
 /* Returns true if the array has the buffers of its format. The bytes of strings may be absent. */
 static bool has_buffers(const struct capi_format *format, const struct ArrowArray *array)
 {
-    const bool is_nested = format->family >= CAPI_LIST, has_views = format->layout == CAPI_VIEWS;
+    const bool is_nested = capi_has_children(format->family);
+    const bool has_views = format->layout == CAPI_VIEWS;
     const int64_t count = has_views ? 3 : 1 + !is_nested + (format->layout == CAPI_OFFSETS);
     if (!array->buffers ||
         (has_views && !is_nested ? array->n_buffers < count : array->n_buffers != count))

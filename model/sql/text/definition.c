@@ -186,7 +186,7 @@ int sql_definition_resolve_types(struct base_arena *arena, const struct sql_defi
         model_schema_table(schema, definition->keyspace, definition->table);
     for (int i = 0; i < resolved.column_count; i++) {
         const struct sql_declared_column *column = &resolved.declared[i];
-        if (column->type == &model_sql_datetime_us && column->precision > 6 &&
+        if (model_sql_is_datetime_us(column->type) && column->precision > 6 &&
             !sql_has_only_milliseconds(existing, column))
             sqli_parser_fail(&p, BASE_E_INVALID,
                              "column %.*s: %.*s is not supported; declare it as DATETIME(6), "

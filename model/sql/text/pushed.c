@@ -15,7 +15,7 @@ static const char *compare_column(const struct sql_declared_column *wanted,
                    ? "is NOT NULL or has a DEFAULT; add it to the device's table too"
                    : NULL;
     if (declared &&
-        (declared->type == &model_sql_datetime_us) != (wanted->type == &model_sql_datetime_us))
+        model_sql_is_datetime_us(declared->type) != model_sql_is_datetime_us(wanted->type))
         return "is a DATETIME(6) on only one side; give both the same type";
 
     const bool may_be_null = !model_column_is_key(column) && !model_check_is_not_null(column) &&

@@ -215,8 +215,8 @@ static void put_column(const struct model_schema *schema, const struct model_tab
     base_buf_record(out, model_put_quoted(out, column->name));
     base_buf_add_u8(out, ' ');
 
-    if (type == &model_sql_datetime_us || type == &model_sql_time_us)
-        base_buf_add_str(out, type == &model_sql_time_us ? "TIME(6)" : "DATETIME(6)");
+    if (model_sql_is_datetime_us(type) || model_sql_is_time_us(type))
+        base_buf_add_str(out, model_sql_is_time_us(type) ? "TIME(6)" : "DATETIME(6)");
     else
         base_buf_record(out, model_type_print(column->type, out));
     base_buf_add_str(out, column->kind == MODEL_COLUMN_STATIC ? " STATIC" : "");

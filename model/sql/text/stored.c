@@ -140,8 +140,8 @@ static const char *compare_column(const struct model_table *table,
         return column ? "has another place in the primary key" : "does not exist";
 
     if (column && stored &&
-        (wanted->type == &model_sql_datetime_us) != (stored->type == &model_sql_datetime_us))
-        return wanted->type == &model_sql_datetime_us ? "is not a time" : "is a DATETIME(6)";
+        model_sql_is_datetime_us(wanted->type) != model_sql_is_datetime_us(stored->type))
+        return model_sql_is_datetime_us(wanted->type) ? "is not a time" : "is a DATETIME(6)";
 
     if (wanted->is_not_null != (stored && stored->is_not_null))
         return wanted->is_not_null ? "allows NULL" : "is NOT NULL";

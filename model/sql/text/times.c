@@ -79,11 +79,12 @@ const struct model_type *sql_choose_type(const struct model_schema *schema,
     if (kind != MODEL_TYPE_BIGINT && !(kind == MODEL_TYPE_TIME && is_spelled_as_sqlite))
         return column->type;
 
-    const struct model_type *precise =
-        kind == MODEL_TYPE_TIME ? &model_sql_time_us : &model_sql_datetime_us;
-    if (declared ? declared->type == precise : has_frame_microseconds(table, column))
-        return precise;
-    return kind == MODEL_TYPE_TIME ? &model_sql_time : column->type;
+    const bool has_us = !declared                 ? has_frame_microseconds(table, column)
+                        : kind == MODEL_TYPE_TIME ? model_sql_is_time_us(declared->type)
+                                                  : model_sql_is_datetime_us(declared->type);
+    if (kind == MODEL_TYPE_TIME)
+        return has_us ? &model_sql_time_us : &model_sql_time;
+    return has_us ? &model_sql_datetime_us : column->type;
 }
 
 int sql_list_types(struct base_arena *arena, const struct model_schema *schema,
@@ -110,7 +111,7 @@ int sql_list_types(struct base_arena *arena, const struct model_schema *schema,
 bool sql_has_only_milliseconds(const struct model_table *table,
                                const struct sql_declared_column *declared)
 {
-    if (!table || declared->type != &model_sql_datetime_us ||
+    if (!table || !model_sql_is_datetime_us(declared->type) ||
         declared->key_position > table->partition_key_count + table->clustering_count)
         return false;
 

@@ -284,8 +284,8 @@ const struct model_type *sqli_parse_type(struct sqli_parser *p, struct sql_decla
 
     type = apply_precision(p, type, column->precision, from);
     column->sql_type = sql_storage_class(type);
-    column->collation = is_datetime && type != &model_sql_datetime_us ? SQL_DATETIME_COLLATION
-                                                                      : sql_collation_name(type);
+    column->collation = is_datetime && !model_sql_is_datetime_us(type) ? SQL_DATETIME_COLLATION
+                                                                       : sql_collation_name(type);
     column->is_vector = model_type_get_float_dimensions(type) > 0;
 
     if (is_float_array) {
@@ -297,7 +297,7 @@ const struct model_type *sqli_parse_type(struct sqli_parser *p, struct sql_decla
     } else if (is_numeric || (type->kind == MODEL_TYPE_DECIMAL && fits_real)) {
         column->format = SQL_FORMAT_NUMBER;
         column->written_type = base_buf_view(&written);
-    } else if (type->kind < MODEL_TYPE_LIST && !memchr(written.data, '"', written.len)) {
+    } else if (model_type_is_scalar(type) && !memchr(written.data, '"', written.len)) {
         column->written_type = has_affinity_of(base_buf_view(&written), type)
                                    ? base_buf_view(&written)
                                    : qualify_type_name(p, type, base_slice(written.data, name_len));
@@ -313,13 +313,13 @@ static const char *const collation_names[MODEL_TYPE_LIST] = {MODEL_TYPE_SCALARS(
 /* Durations are excluded because they have no meaningful order. */
 bool sql_has_collation(const struct model_type *type)
 {
-    return type->kind < MODEL_TYPE_LIST && model_type_traits[type->kind]->sql == MODEL_SQL_TEXT &&
+    return model_type_is_scalar(type) && model_type_traits[type->kind]->sql == MODEL_SQL_TEXT &&
            !model_type_is_textual(type) && type->kind != MODEL_TYPE_DURATION;
 }
 
 const char *sql_collation_name(const struct model_type *type)
 {
-    if (type == &model_sql_datetime_us)
+    if (model_sql_is_datetime_us(type))
         return "ringlet_microseconds";
     return sql_has_collation(type) ? collation_names[type->kind] : "BINARY";
 }
