@@ -49,10 +49,13 @@ libvtab_la_SOURCES = \
 	vtab/functions/scan.c \
 	vtab/functions/table_function.c \
 	vtab/plan/comparisons.c \
+	vtab/plan/constraints.c \
 	vtab/plan/cost.c \
 	vtab/plan/cost.h \
+	vtab/plan/order.c \
 	vtab/plan/plan.c \
 	vtab/plan/plan.h \
+	vtab/plan/plan_private.h \
 	vtab/plan/retested.c \
 	vtab/plan/search_plan.c \
 	vtab/plan/terms.c \

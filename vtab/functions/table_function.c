@@ -1,6 +1,7 @@
 /* The virtual table module that all table-valued functions share (struct vtabi_table_function). */
 #include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"
+#include "vtab/plan/cost.h"
 
 /* SQLite honours `omit` only for this many constraints, of which those of the WHERE clause come
  * first. It evaluates a later argument again and compares it with its hidden column, so a NULL or a
@@ -105,7 +106,7 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
      * operand of an OR, without the arguments. The plan is therefore merely too expensive, and
      * xFilter reports the error. */
     if (function->argument_count && !usages[0]) {
-        info->estimatedCost = 1e100;
+        info->estimatedCost = VTABI_COST_WITHOUT_ARGUMENT;
         return SQLITE_OK;
     }
 

@@ -19,10 +19,6 @@
 
 #define SORTED_ROW_COST 20 /* about what SQLite charges */
 #define ORDERED_SHARE 0.45 /* see price_scan() */
-#define GUARDED_COST 1e240
-/* For a read that a transaction may refuse. FTS4 prices a plan that cannot run at only 1e50. */
-#define UNVALIDATED_FACTOR 1e28
-#define FULL_HANDICAP 1e9 /* see get_handicap() */
 
 enum {
     /* These are assumed where no data are known. An empty table will probably be filled. */
@@ -246,8 +242,8 @@ static double get_handicap(const struct estimate *e, const struct prices *prices
      * key counts in any case, because the arm of an OR does not see the join terms. */
     for (size_t i = 0; i < table->binding->table->partition_key_count; i++)
         if (vtabi_has_several_forms(table, &table->binding->table->columns[i]))
-            return FULL_HANDICAP;
-    return is_analyzed(table) && !e->missed_forms ? prices->handicap : FULL_HANDICAP;
+            return VTABI_FACTOR_FULL_SCAN;
+    return is_analyzed(table) && !e->missed_forms ? prices->handicap : VTABI_FACTOR_FULL_SCAN;
 }
 
 /* Returns true if a transaction may refuse to read the table other than by key. */
@@ -311,11 +307,11 @@ static double price_scan(struct estimate *e, const struct prices *prices)
     /* Scaling the rows scales the cost of all inner loops, so orders that begin with different
      * scans still compete by their true costs. */
     const double handicap = get_handicap(e, prices);
-    if (least > 0 && handicap < FULL_HANDICAP)
+    if (least > 0 && handicap < VTABI_FACTOR_FULL_SCAN)
         return least;
     if (e->unusable_count || e->selectivity < 1)
         e->scale = handicap;
-    return fmax(cost, least) * handicap * (e->belongs_inside ? FULL_HANDICAP : 1);
+    return fmax(cost, least) * handicap * (e->belongs_inside ? VTABI_FACTOR_FULL_SCAN : 1);
 }
 
 void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_plan *plan,
@@ -330,7 +326,7 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
 
     info->estimatedRows = TABLE_ROWS / (1 + plan->filter_count);
     info->estimatedCost =
-        is_refused ? GUARDED_COST : TABLE_ROWS * prices_by_distance[0].scanned_row;
+        is_refused ? VTABI_COST_REFUSABLE : TABLE_ROWS * prices_by_distance[0].scanned_row;
     if (plan->guesses_limit)
         info->estimatedCost /= 2; /* of the guarded scans of a join, a LIMIT permits only this */
     table->has_guarded_plan |= plan->is_guarded;
@@ -357,11 +353,11 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     const double priced_rows = e.has_flat_costs ? e.lookups * sqrt(e.size.per_key) : e.rows;
     if (plan->kind == VTABI_PLAN_SCAN)
         info->estimatedCost =
-            price_scan(&e, prices) * (needs_keys(access->binding) ? UNVALIDATED_FACTOR : 1);
+            price_scan(&e, prices) * (needs_keys(access->binding) ? VTABI_FACTOR_UNVALIDATED : 1);
     else
         info->estimatedCost = e.lookups * lookup + priced_rows * prices->scanned_row;
     if (plan->kind == VTABI_PLAN_PARTITION && e.belongs_inside)
-        info->estimatedCost *= FULL_HANDICAP * FULL_HANDICAP;
+        info->estimatedCost *= VTABI_FACTOR_MIXED_SLICE;
 
     /* Terms rarely exclude all rows, but each must still lower the estimate. */
     const double kept = e.rows * e.selectivity;

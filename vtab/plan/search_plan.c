@@ -1,12 +1,12 @@
 /* The planner's part of a vector search: MATCH, and the hidden columns k, search_effort and
  * distance. The keys and filters are planned as in any other query (plan.c). */
+#include "vtab/plan/cost.h"
 #include "vtab/plan/terms.h"
 
 #define SEARCH_COST 1000.0
 #define COST_FACTOR_PER_TERM 1.15 /* SQLite rounds costs to steps of up to an eighth */
 #define UNSPLIT_COST 8.0          /* below that of two lookups of a row */
 #define SEARCH_ROWS 10
-#define UNSEARCHED_COST 1e300 /* above that of a guarded scan */
 
 static bool is_used(const sqlite3_index_info *info, int column)
 {
@@ -201,7 +201,7 @@ void vtabi_search_plan_adjust_cost(const struct vtabi_plan *plan, sqlite3_index_
 {
     if (!plan->is_search) {
         if (plan->search.named_kinds)
-            info->estimatedCost = UNSEARCHED_COST;
+            info->estimatedCost = VTABI_COST_WITHOUT_MATCH;
         return;
     }
 
