@@ -59,7 +59,9 @@ static void *search(const struct dl_phdr_info *object, unsigned flags, size_t si
 
 #define IS_CODE(object, function) contains(object, (uintptr_t)(function), PROLOGUE_SIZE, PF_X)
 
-/* The VFSes of the array have the same methods, which lie in the object until they are wrapped. */
+/* Even a copy with symbols is searched for its VFS. No build exports the array, and the exported
+ * sqlite3_vfs_find() initializes SQLite, after which the program's sqlite3_config() would fail.
+ * The VFSes of the array have the same methods, which lie in the object until they are wrapped. */
 static bool is_unix_vfs(const struct dl_phdr_info *object, const void *candidate)
 {
     const sqlite3_vfs *vfs = candidate, *last = vfs + VTABI_UNIX_VFS_COUNT - 1;
@@ -69,8 +71,8 @@ static bool is_unix_vfs(const struct dl_phdr_info *object, const void *candidate
            strncmp(vfs->zName, "unix", sizeof "unix") == 0;
 }
 
-/* Recognizes sqlite3_libversion_number() by the instruction that loads its result, or else by its
- * name. It would be unsafe to call a function that has not been identified. */
+/* Recognizes sqlite3_libversion_number() in a copy without symbols, by the instruction that loads
+ * its result. It would be unsafe to call a function that has not been identified. */
 static bool returns_version(const unsigned char *function)
 {
     for (size_t i = 1; i + sizeof(uint32_t) <= PROLOGUE_SIZE; i++) {
@@ -84,10 +86,7 @@ static bool returns_version(const unsigned char *function)
             return true;
 #endif
     }
-
-    Dl_info symbol;
-    return dladdr(function, &symbol) && symbol.dli_sname &&
-           strcmp(symbol.dli_sname, "sqlite3_libversion_number") == 0;
+    return false;
 }
 
 /* The entry of the obsolete sqlite3_global_recover() is always NULL, and lies between entries that
@@ -106,6 +105,9 @@ static bool is_table_of_routines(const struct dl_phdr_info *object, const void *
 }
 
 /* The first link that a copy of SQLite opens. */
+
+/* The flags of our own connections. The caller may hold the mutex of the shared cache. */
+enum { SCRATCH_FLAGS = SQLITE_OPEN_READWRITE | SQLITE_OPEN_PRIVATECACHE };
 
 /* Implements vtabi_load_fn with the ringlet.so that lies beside this library. */
 static void load_extension(const sqlite3_api_routines *api)
@@ -128,11 +130,9 @@ static void load_extension(const sqlite3_api_routines *api)
     if (dladdr(api, &host))
         (void)dlopen(host.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
 
-    /* The caller may hold the mutex of the shared cache. */
     sqlite3 *db = NULL;
     char *message = NULL;
-    int code =
-        api->open_v2(":memory:", &db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_PRIVATECACHE, NULL);
+    int code = api->open_v2(":memory:", &db, SCRATCH_FLAGS, NULL);
     if (code == SQLITE_OK)
         code = init(db, &message, api);
     if (code != SQLITE_OK_LOAD_PERMANENTLY)
@@ -140,6 +140,44 @@ static void load_extension(const sqlite3_api_routines *api)
 
     api->free(message);
     api->close(db);
+}
+
+/* The table of routines that the thread's latest new connection has reported. The default model
+ * would make this library depend on glibc's loader. */
+static _Thread_local const sqlite3_api_routines *reported_routines
+    __attribute__((tls_model("initial-exec")));
+
+/* This is an automatic extension. It stays registered, because another thread may still need it. */
+static int report_routines(sqlite3 *db, char **message, const sqlite3_api_routines *api)
+{
+    (void)db, (void)message;
+    reported_routines = api;
+    return SQLITE_OK;
+}
+
+/* Returns the table of routines of a copy that exports its functions, or else NULL. SQLite does not
+ * export the table, but passes it to the automatic extensions of a new connection. A name may also
+ * resolve to another copy, so only results within `object` count. */
+static const sqlite3_api_routines *request_routines(const struct dl_phdr_info *object)
+{
+    void *library =
+        dlopen(object->dlpi_name[0] ? object->dlpi_name : NULL, RTLD_LAZY | RTLD_NOLOAD);
+    if (!library)
+        return NULL;
+
+    int (*add)(sqlite3_loadext_entry) = get_real_dlsym()(library, "sqlite3_auto_extension");
+    int (*open_db)(const char *, sqlite3 **, int, const char *) =
+        get_real_dlsym()(library, "sqlite3_open_v2");
+    int (*close_db)(sqlite3 *) = get_real_dlsym()(library, "sqlite3_close");
+    dlclose(library);
+    if (!IS_CODE(object, add) || !IS_CODE(object, open_db) || !IS_CODE(object, close_db) ||
+        add(report_routines) != SQLITE_OK)
+        return NULL;
+
+    sqlite3 *db = NULL;
+    open_db(":memory:", &db, SCRATCH_FLAGS, NULL);
+    close_db(db);
+    return contains(object, (uintptr_t)reported_routines, 1, 0) ? reported_routines : NULL;
 }
 
 struct object_search {
@@ -162,9 +200,11 @@ static struct vtabi_dispatch *connect_copy(const sqlite3_vfs *vfs, const char *n
     struct object_search copy = {.address = vfs};
     dl_iterate_phdr(find_object, &copy);
 
+    const sqlite3_api_routines *api = request_routines(&copy.object);
+    if (!api)
+        api = search(&copy.object, 0, ENTRY_COUNT * sizeof(uintptr_t), is_table_of_routines);
+
     struct vtabi_dispatch *dispatch = NULL;
-    const sqlite3_api_routines *api =
-        search(&copy.object, 0, ENTRY_COUNT * sizeof(uintptr_t), is_table_of_routines);
     if (!api || api->libversion_number() < 3038000)
         fprintf(stderr,
                 "ringlet: cannot open the link %s: the SQLite in %s must be version 3.38 or later, "
