@@ -32,10 +32,18 @@ static int journal_write(sqlite3_file *handle, const void *data, int len, sqlite
     struct vtabi_journal *journal = (struct vtabi_journal *)handle;
     struct base_err err;
     base_err_clear(&err);
-    if (journal->file && (journal->size == 0 || journal->file->is_only_creating))
+    if (!journal->file)
+        return SQLITE_OK;
+
+    /* The CREATE VIRTUAL TABLE of a partitioned table undoes its own changes of this file, so its
+     * writes must not count for vtabi_file_has_changes(). Only the statement's first words identify
+     * them. SQLite writes sqlite_schema before it calls xCreate, and tells a VFS nothing of where a
+     * statement begins. Its count of changed rows misses blob I/O and REINDEX, and its hooks belong
+     * to the application. Any other CREATE VIRTUAL TABLE still counts, by the schema cookie. */
+    if (journal->size == 0 || journal->file->is_only_creating)
         journal->file->is_only_creating = vtabi_is_running(*journal->file->db, "CREATE VIRTUAL");
 
-    if (!journal->file || ends_super_journal_record(data, len))
+    if (ends_super_journal_record(data, len))
         return SQLITE_OK;
 
     const int rc =

@@ -194,8 +194,16 @@ void vtabi_vfs_remove_link(struct vtabi_file *file)
 /* A super-journal is named after the main database, so it cannot be a file. SQLite would still put
  * that name into the journals of attached files, and after a crash would take its absence as proof
  * that their half-written transaction was complete. An empty name makes each file recover by
- * itself, as in WAL mode. The name is in a heap buffer that SQLite has allocated for this
- * commit. */
+ * itself, as in WAL mode.
+ *
+ * This is the only write to a string of SQLite's, and no state of our own can replace it. SQLite
+ * copies the name from this buffer into journals that another VFS may have opened, and the process
+ * that recovers them may not have Ringlet at all. No file control declines a super-journal. The
+ * pragmas that avoid one belong to the application, and do not help once it writes two local files.
+ *
+ * The write is safe because vdbeCommit() allocates the buffer for this commit, and shares it with
+ * no other thread. test_an_attached_file_recovers_from_a_crash_in_the_commit in
+ * tests/proc/database_test fails if SQLite stops reading the name from it. */
 static void open_super_journal(const char *name, sqlite3_file *handle)
 {
     *(char *)(uintptr_t)name = '\0';
