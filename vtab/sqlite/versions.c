@@ -1,12 +1,17 @@
-/* The routines of SQLite that are newer than 3.38, and their substitutes (versions.h). */
+/* The routines of SQLite that are newer than 3.38, and their substitutes (versions.h). The
+ * build requires the headers of version 3.40 or later. */
 #include "vtab/sqlite/versions.h"
 
 #include <stddef.h>
 
+#include "base/assert.h"
+
 SQLITE_EXTENSION_INIT3
 
-/* The beginning of a connection in SQLite 3.38. That version has no routine that lists the
- * databases, and PRAGMA database_list cannot run inside a VFS. It will never change again, and
+/* The beginning of a connection in SQLite 3.38. This is the only private layout of SQLite that
+ * Ringlet reads, and it reads it in no other version: later ones have sqlite3_db_name(), and the
+ * extension refuses earlier ones. Version 3.38 has no routine that lists the databases, and PRAGMA
+ * database_list cannot run inside a VFS. That series has ended, so its layout will not change, and
  * tests/preload/oldest_sqlite runs on it. */
 struct connection_3_38 {
     void *vfs, *statements, *default_collation, *mutex;
@@ -17,13 +22,18 @@ struct connection_3_38 {
     int database_count;
 };
 
+static bool is_version_3_38(void)
+{
+    return sqlite3_libversion_number() / 1000 == 3038;
+}
+
 const char *vtabi_get_schema_name(sqlite3 *db, int i)
 {
-#if SQLITE_VERSION_NUMBER >= 3039000
-    if (sqlite3_libversion_number() >= 3039000)
+    if (!is_version_3_38())
         return sqlite3_db_name(db, i);
-#endif
+
     const struct connection_3_38 *connection = (const void *)db;
+    BASE_ASSERT(connection->mutex == sqlite3_db_mutex(db));
     return i < connection->database_count ? connection->databases[i].name : NULL;
 }
 
@@ -40,13 +50,9 @@ int vtabi_is_interrupted(sqlite3 *db)
 /* Replaces the database `schema` with an empty file of the VFS "memdb". Returns true on success. */
 static bool deserialize(sqlite3 *db, const char *schema)
 {
-#if SQLITE_VERSION_NUMBER >= 3039000
     const unsigned flags = SQLITE_DESERIALIZE_FREEONCLOSE | SQLITE_DESERIALIZE_RESIZEABLE;
-    if (sqlite3_libversion_number() >= 3039000 && sqlite3_api->deserialize)
-        return sqlite3_deserialize(db, schema, NULL, 0, 0, flags) == SQLITE_OK;
-#endif
-    (void)db, (void)schema;
-    return false;
+    return !is_version_3_38() && sqlite3_api->deserialize &&
+           sqlite3_deserialize(db, schema, NULL, 0, 0, flags) == SQLITE_OK;
 }
 
 static int attach(sqlite3 *db, const char *path, const char *schema)
@@ -61,8 +67,7 @@ int vtabi_attach_memory_file(sqlite3 *db, const char *schema, sqlite3_file **out
     /* In SQLite 3.38 our VFS provides the file. A shared cache would join equal paths. */
     char path[96];
     sqlite3_snprintf(sizeof path, path, VTABI_MEMORY_PREFIX "%p-%s", (void *)db, schema);
-    const bool is_old = SQLITE_VERSION_NUMBER < 3039000 || sqlite3_libversion_number() < 3039000;
-    int code = is_old ? attach(db, path, schema) : SQLITE_CANTOPEN;
+    int code = is_version_3_38() ? attach(db, path, schema) : SQLITE_CANTOPEN;
     bool has_file = code == SQLITE_OK;
 
     if (code == SQLITE_CANTOPEN) {
