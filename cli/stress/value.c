@@ -110,8 +110,8 @@ int cli_stress_generate_value(const struct model_type *type, uint64_t seed, size
         return BASE_E_INVALID;
     if (model_type_is_string(type))
         return put_random_bytes(seed, size, model_type_is_textual(type), out);
-    return type->kind < MODEL_TYPE_LIST ? model_scalar_sample(type, seed, cli_stress_mix(seed), out)
-                                        : put_elements(type, seed, size, out);
+    return model_type_is_scalar(type) ? model_scalar_sample(type, seed, cli_stress_mix(seed), out)
+                                      : put_elements(type, seed, size, out);
 }
 
 /* Returns the seed of the key with the given number. Short texts and small integers hold only the

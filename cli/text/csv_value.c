@@ -310,7 +310,7 @@ int cli_csv_parse_value(const struct cli_format *f, const struct model_type *typ
         return parse_boolean(f, text, out, err);
     if (type->kind == MODEL_TYPE_TIMESTAMP)
         return parse_timestamp(f, type, text, out, err);
-    if (type->kind >= MODEL_TYPE_LIST)
+    if (!model_type_is_scalar(type))
         return parse_collection(f, type, text, out, err);
     return model_type_is_number(type) ? parse_number(f, type, text, out, err)
                                       : parse_literal(type, text, out, err);

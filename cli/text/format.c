@@ -429,7 +429,7 @@ static int put_value(const struct cli_format *f, const struct model_type *type,
     case MODEL_TYPE_TIME:
         return put_time((int64_t)base_get_be64(value.data), out);
     default:
-        return type->kind < MODEL_TYPE_LIST
+        return model_type_is_scalar(type)
                    ? put_literal(f, type, value, is_nested && type->kind == MODEL_TYPE_INET, out)
                    : put_collection(f, type, value, out);
     }

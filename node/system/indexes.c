@@ -78,7 +78,7 @@ static bool has_string_terms(const struct listed_index *listed)
         model_index_get_term_type(listed->column->type, listed->index->target);
     return type->kind == MODEL_TYPE_TEXT || type->kind == MODEL_TYPE_ASCII ||
            type->kind == MODEL_TYPE_BOOLEAN ||
-           (type->kind >= MODEL_TYPE_LIST && !listed->index->metric);
+           (!model_type_is_scalar(type) && !listed->index->metric);
 }
 
 static const char *format_bool(bool value)
