@@ -25,6 +25,8 @@ const char *cli_subcommand_name(const struct cli_command *command, const char *p
 const struct node_command_flag *cli_find_flag(const struct cli_command *command, const char *word,
                                               bool *takes_value);
 
+/* Prints the usage and the everyday commands on stdout. */
+void cli_print_short_help(void);
 /* Prints the usage, description, subcommands, flags and examples of `command` on stdout. */
 void cli_print_help(const struct cli_command *command);
 /* These implement `ringlet help`, `ringlet version`, `ringlet config` and `ringlet node`. */

@@ -211,7 +211,7 @@ static const struct {
       .group = NODE_GROUP_START,
       .summary = "Show the list of commands, or the help of one command",
       .description =
-          "Without arguments, lists the commands by task. With a command, shows its usage, "
+          "Without arguments, lists all commands by task. With a command, shows its usage, "
           "options and examples, as `ringlet COMMAND --help` does.",
       .flags = NODE_COMMAND_FLAGS(
           {"--man", "Print the options and commands as roff source for the man page"}),

@@ -1,5 +1,5 @@
-/* `ringlet help` and `ringlet version`. The help and the man page are both generated from the
- * command table (commands.c), so they always agree. */
+/* `ringlet --help`, `ringlet help` and `ringlet version`. The help and the man page are both
+ * generated from the command table (commands.c), so they always agree. */
 #include <stdio.h>
 #include <string.h>
 
@@ -8,7 +8,12 @@
 #include "config.h"
 #include "node/client.h"
 
-enum { LINE_COLUMNS_MAX = 100, COMMAND_COLUMNS = 19 };
+enum { LINE_COLUMNS_MAX = 100, SUBCOMMAND_COLUMNS = 19, EVERYDAY_COLUMNS = 8 };
+
+/* The commands of `ringlet --help`, whose output must fit on a screen of 80 by 24. */
+static const char *const everyday_commands[] = {"cluster", "node",   "sql",    "shell",
+                                                "db",      "run",    "copy",   "status",
+                                                "info",    "repair", "backup", "restore"};
 
 static const char *const group_titles[NODE_GROUP_COUNT] = {
     [NODE_GROUP_START] = "Get started",
@@ -36,7 +41,7 @@ static const struct node_command_flag global_flags[] = {
     {"--cert FILE", "Use TLS and present this client certificate (PEM)"},
     {"--key FILE", "Read the client certificate's private key from FILE (PEM)"},
     {"-D", "Ignored in nodetool's commands, as in -Djava.property=value"},
-    {"--help", "Show the list of commands"},
+    {"--help", "Show the everyday commands, or the help of the given one"},
     {"--version", "Show the program's version"},
     {NULL, NULL},
 };
@@ -110,7 +115,7 @@ static void print_subcommands(const char *parent)
         if (!any)
             printf("\nSubcommands (see 'ringlet help %s SUBCOMMAND'):\n", parent);
         any = true;
-        print_entry(name, COMMAND_COLUMNS, all[i].help->summary);
+        print_entry(name, SUBCOMMAND_COLUMNS, all[i].help->summary);
     }
 }
 
@@ -134,23 +139,48 @@ void cli_print_help(const struct cli_command *command)
              "SECONDS to limit the wait.");
 }
 
-static void print_overview(void)
+static void print_usage(void)
+{
+    puts("Cassandra's data model for SQLite: database node and administration tools.\n\n"
+         "Usage: ringlet [GLOBAL OPTIONS] COMMAND [ARGUMENTS]");
+}
+
+void cli_print_short_help(void)
+{
+    struct cli_command command;
+    char path[4096];
+    print_usage();
+
+    puts("\nEveryday commands:");
+    for (size_t i = 0; i < BASE_COUNT(everyday_commands); i++)
+        if (cli_find_command(NULL, everyday_commands[i], &command))
+            print_entry(command.name, EVERYDAY_COLUMNS, command.help->summary);
+
+    printf("\nRun 'ringlet help' for all commands and the global options, such as --host.\n"
+           "Run 'ringlet help COMMAND' for the options and examples of a command.\n"
+           "To load the extension in SQLite: .load %s\n",
+           cli_find_extension(path));
+}
+
+/* Lists all commands by group. The summaries of all groups begin in the same column. */
+static void print_all_commands(void)
 {
     struct cli_command all[CLI_COMMANDS_MAX];
     const size_t n = cli_list_commands(all);
-    char path[4096];
-    puts("Cassandra's data model for SQLite: database node and administration tools.\n\n"
-         "Usage: ringlet [GLOBAL OPTIONS] COMMAND [ARGUMENTS]");
+    size_t width = 0;
+    for (size_t i = 0; i < n; i++)
+        width = strlen(all[i].name) > width ? strlen(all[i].name) : width;
+
+    print_usage();
     for (enum node_command_group group = NODE_GROUP_START; group < NODE_GROUP_COUNT; group++) {
         printf("\n%s:\n", group_titles[group]);
         for (size_t i = 0; i < n; i++)
             if (all[i].help->group == group)
-                print_entry(all[i].name, COMMAND_COLUMNS, all[i].help->summary);
+                print_entry(all[i].name, (int)width, all[i].help->summary);
     }
+
     print_flags("Global options", global_flags);
-    printf("\nRun 'ringlet help COMMAND' for the options and examples of a command.\n"
-           "To load the extension in SQLite: .load %s\n",
-           cli_find_extension(path));
+    puts("\nRun 'ringlet help COMMAND' for the options and examples of a command.");
 }
 
 /* The man page. */
@@ -227,7 +257,7 @@ int cli_help(const struct cli_options *options, const struct cli_command *comman
     if (argc > 2)
         return cli_usage(command, "unexpected argument \"%s\"", argv[2]);
     if (argc == 0)
-        print_overview();
+        print_all_commands();
     else if (strcmp(argv[0], "--man") == 0)
         print_man();
     else if (!cli_find_command(NULL, argv[0], &found))

@@ -274,7 +274,7 @@ static int check_role_options(struct cli_options *options, const struct cli_comm
 static int run_command(struct cli_options *options, int argc, char **argv)
 {
     if (argc == 0) {
-        cli_help(options, NULL, 0, NULL);
+        cli_print_short_help();
         return CLI_USAGE;
     }
 
@@ -329,8 +329,10 @@ static int run_arguments(struct cli_options *options, int argc, char **argv)
         if (code == -1)
             break;
         has_java_property |= code == 'D';
-        if (code == 'H')
-            return cli_help(options, NULL, 0, NULL);
+        if (code == 'H') {
+            cli_print_short_help();
+            return CLI_OK;
+        }
         if (code == 'V')
             return cli_version(options, NULL, 0, NULL);
         if (code == '?')
