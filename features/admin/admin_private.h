@@ -28,8 +28,9 @@ struct admini_member {
     bool joining, leaving, excluded, voter, self;
     /* highest version of messages and metadata log entries that the member supports */
     unsigned version;
-    struct repl_peer_info info; /* gossip state; for this node, load_bytes is the current value */
-    uint64_t down_ns;           /* how long it has been down, or 0 */
+    /* The gossip state. This node's own load also comes from there, so that all are equally old. */
+    struct repl_peer_info info;
+    uint64_t down_ns; /* how long it has been down, or 0 */
     /* For how many seconds writes have been waiting for its data centre, and whether that has
      * missed writes which only a repair can bring. */
     uint64_t dc_lag_s;

@@ -115,9 +115,12 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
 /* Fills the snapshot for a standalone node, which is its only member. */
 static void fill_standalone_snapshot(struct node *node, struct admini_snapshot *snapshot)
 {
+    struct lsm_stats stats = {0};
     snapshot->stage = REPL_MEMBER;
-    if (!node->coordinator_only)
+    if (!node->coordinator_only) {
         lsm_report_degraded(node->store, &snapshot->degraded);
+        lsm_get_stats(node->store, &stats);
+    }
 
     snapshot->epoch = node_schema_epoch(node);
     snapshot->version = node_versions().greatest;
@@ -133,6 +136,7 @@ static void fill_standalone_snapshot(struct node *node, struct admini_snapshot *
         .info = {.host_id = node->identity.host_id,
                  .alive = true,
                  .generation = (uint32_t)atomic_load(&node->shared_state->generation),
+                 .load_bytes = stats.disk_bytes + stats.memtable_bytes,
                  .epoch = snapshot->epoch},
     };
 }
@@ -199,16 +203,11 @@ int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, st
 
     sort_members(snapshot);
     for (size_t i = 0; i < snapshot->member_count; i++) {
-        struct lsm_stats stats;
         const uint64_t since_ns = snapshot->members[i].info.down_since_ns;
         snapshot->members[i].down_ns = since_ns && now_ns > since_ns ? now_ns - since_ns : 0;
 
-        if (node->coordinator_only || !snapshot->members[i].self)
-            continue;
-        snapshot->members[i].info.epoch = snapshot->epoch;
-        lsm_get_stats(node->store, &stats);
-        /* This is the same measure of load that gossip reports for other members. */
-        snapshot->members[i].info.load_bytes = stats.disk_bytes + stats.memtable_bytes;
+        if (!node->coordinator_only && snapshot->members[i].self)
+            snapshot->members[i].info.epoch = snapshot->epoch;
     }
     return BASE_OK;
 }

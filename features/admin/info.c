@@ -243,7 +243,7 @@ int admini_info(struct admini_call *call)
     admini_put_str(call, "data_directory", node->dir);
     admini_put_u64(call, "process_id", (uint64_t)getpid());
 
-    admini_put_u64(call, "load_bytes", s.disk_bytes);
+    admini_put_u64(call, "load_bytes", s.disk_bytes + s.memtable_bytes);
     admini_put_u64(call, "generation", atomic_load(&node->shared_state->generation));
     admini_put_u64(call, "uptime_seconds",
                    (base_clock_mono(node->clock).ns - node->started.ns) / 1000000000u);

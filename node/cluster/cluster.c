@@ -36,7 +36,7 @@ enum { STACK_SIZE = 1024 * 1024, CLOSE_POLL_NS = 2000000, BODY_SIZE_MAX = 40 << 
 enum { DRAIN_POLLS_MAX = 50 }; /* shutdown polls allowed for sending the last responses */
 #define CLOSE_WAIT_NS UINT64_C(5000000000)
 #define SCRUBBER_DELAY_NS UINT64_C(2000000000) /* from the start to the first pass */
-#define LOAD_INTERVAL_NS UINT64_C(60000000000)
+#define LOAD_INTERVAL_US UINT64_C(1000000)
 
 /* The alarm port. */
 
@@ -428,14 +428,17 @@ static void on_fences_changed(void *ctx)
         node_cluster_post(cluster, &cluster->fences_task);
 }
 
-/* Updates the data size that gossip reports for this node, and rearms the timer. */
+/* Updates the data size that gossip reports for this node, and rearms the timer. All members do so
+ * at the same ticks of the wall clock, so that their loads can be compared. */
 static void update_load(struct net_timer *timer)
 {
     struct node_cluster *cluster = BASE_CONTAINER(timer, struct node_cluster, load_timer);
     struct lsm_stats stats;
     lsm_get_stats(cluster->node->store, &stats);
     repl_set_load(cluster->repl, stats.disk_bytes + stats.memtable_bytes);
-    net_loop_arm(cluster->loop, timer, LOAD_INTERVAL_NS);
+
+    const uint64_t now_us = (uint64_t)base_clock_wall(node_real_clock()).us;
+    net_loop_arm(cluster->loop, timer, 1000 * (LOAD_INTERVAL_US - now_us % LOAD_INTERVAL_US));
 }
 
 static void start_scrubber(struct net_timer *timer)

@@ -120,8 +120,13 @@ void repl_set_load(struct repl *repl, uint64_t bytes)
 {
     repli_event_begin(repl);
     if (repl->gossip && repl->gossip->own.load_bytes != bytes) {
+        const uint64_t previous = repl->gossip->own.load_bytes;
         repl->gossip->own.load_bytes = bytes;
         repli_gossip_bump_own_version(repl);
+
+        /* Until the next rounds, an old value would make equal replicas look very different. */
+        if (!repl->gossip->own.shutdown && (bytes / 2 > previous || previous / 2 > bytes))
+            repli_gossip_announce(repl);
     }
     repli_event_end(repl);
 }

@@ -47,7 +47,7 @@ function identity(info, node) {
         ['Data centre, rack', `${info.data_center}, ${info.rack}`],
         ['Host ID', info.id],
         ['Tokens', count(node?.tokens || 0)],
-        ['On disk', bytes(info.load_bytes)],
+        ['Load', bytes(info.load_bytes)],
         ['Free on disk', `${known(bytes, info.disk_free_bytes)} of ${known(bytes, info.disk_capacity_bytes)}`],
         ['Snapshots', known(bytes, info.snapshots_bytes)],
         ['Memtable size', bytes(info.memtable_bytes)],

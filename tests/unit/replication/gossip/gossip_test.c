@@ -171,6 +171,24 @@ TEST(load_is_propagated)
     cluster_world_fini(&w);
 }
 
+/* A load that has more than doubled or halved is announced without waiting for the rounds. */
+TEST(large_change_of_load_is_announced)
+{
+    static const uint64_t loads[] = {22000, 1000, 0};
+    begin(5, 1, true);
+    until_all_see_all(100);
+    cluster_run(&w, 5 * CLUSTER_S);
+
+    for (size_t i = 0; i < BASE_COUNT(loads); i++) {
+        cluster_node_sync_clock(&w.nodes[1]);
+        repl_set_load(w.nodes[1].repl, loads[i]);
+        cluster_run(&w, 100 * CLUSTER_MS);
+        for (unsigned n = 0; n < 5; n++)
+            ck_assert_uint_eq(info(n, 1).load_bytes, loads[i]);
+    }
+    cluster_world_fini(&w);
+}
+
 /* Setting or clearing a member's native protocol address propagates immediately, without waiting
  * for the one-second gossip rounds. */
 TEST(native_address_is_propagated)
