@@ -6,6 +6,7 @@ libserver_la_SOURCES = \
 	server/http/api.c \
 	server/http/audit.c \
 	server/http/cql.c \
+	server/http/database.c \
 	server/http/forward.c \
 	server/http/history.c \
 	server/http/history.h \

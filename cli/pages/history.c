@@ -15,6 +15,7 @@
 #include "cli/backup/progress.h"
 #include "cli/core/wait.h"
 #include "cli/pages/pages_private.h"
+#include "features/pages/client.h"
 #include "features/pages/point.h"
 #include "model/schema/database.h"
 #include "vtab/sqlite/header.h"
@@ -48,15 +49,6 @@ BASE_PRINTF(2, 3) static void print(const struct job *job, const char *format, .
     va_end(arguments);
 }
 
-/* Copies a client's name with only printable ASCII, and returns `out`. */
-static const char *sanitize_name(const char *name, char out[MODEL_DB_NAME_SIZE])
-{
-    snprintf(out, MODEL_DB_NAME_SIZE, "%.*s", MODEL_DB_NAME_SIZE - 1, name);
-    for (char *c = out; *c; c++)
-        *c = *c >= ' ' && *c <= '~' ? *c : '?';
-    return out;
-}
-
 /* Reports a commit as the member `key` or, if that is NULL, as a row of a list. */
 static int show_commit(struct job *job, const char *key, uint64_t sequence, struct base_err *err)
 {
@@ -74,7 +66,7 @@ static int show_commit(struct job *job, const char *key, uint64_t sequence, stru
     base_json_open_object(json, key);
     base_json_u64(json, "commit", sequence);
     base_json_str(json, "time", when);
-    base_json_str(json, "client", sanitize_name(info.stamp.client, client));
+    base_json_str(json, "client", pages_sanitize_name(info.stamp.client, client));
     base_json_u64(json, "written_bytes", info.stamp.written);
     base_json_u64(json, "size_bytes", info.size);
     base_json_close_object(json);
@@ -174,7 +166,7 @@ static bool wait_for_lock(void *db)
     char name[MODEL_DB_NAME_SIZE];
     if (++count == 20 && pages_get_holder_name(db))
         cli_backup_print_notice("%s holds the lock; `ringlet db unlock` can end its turn",
-                                sanitize_name(pages_get_holder_name(db), name));
+                                pages_sanitize_name(pages_get_holder_name(db), name));
     pages_wait(db, 100000000);
     return true;
 }
@@ -252,7 +244,7 @@ static int show_writers(struct job *job, struct base_err *err)
     base_buf_init(&names, SIZE_MAX / 2);
     const int rc = pages_list_writers(job->db, &names, leader, err);
     if (leader[0]) {
-        base_json_str(&job->output.json, "leader", sanitize_name(leader, name));
+        base_json_str(&job->output.json, "leader", pages_sanitize_name(leader, name));
         print(job, "The leader is %s.\n", name);
     }
     if (rc == BASE_OK && !names.len)
@@ -260,7 +252,7 @@ static int show_writers(struct job *job, struct base_err *err)
 
     base_json_open_array(&job->output.json, "writers");
     for (size_t at = 0; at < names.len; at += MODEL_DB_NAME_SIZE) {
-        base_json_str(&job->output.json, NULL, sanitize_name((char *)names.data + at, name));
+        base_json_str(&job->output.json, NULL, pages_sanitize_name((char *)names.data + at, name));
         print(job, "%s %s the lock.\n", name, at ? "waits for" : "holds");
     }
     base_json_close_array(&job->output.json);

@@ -286,39 +286,47 @@ struct pages_host *pages_client_get_host(struct pages_client *client)
     return &client->host;
 }
 
-/* Measurements by a member. */
+const char *pages_sanitize_name(const char *name, char out[MODEL_DB_NAME_SIZE])
+{
+    snprintf(out, MODEL_DB_NAME_SIZE, "%.*s", MODEL_DB_NAME_SIZE - 1, name);
+    for (char *c = out; *c; c++)
+        *c = *c >= ' ' && *c <= '~' ? *c : '?';
+    return out;
+}
 
-#define MEASUREMENT_NS_MAX UINT64_C(30000000000)
+/* Reads by a member. */
 
-struct measurement {
+#define MEMBER_READ_NS_MAX UINT64_C(30000000000)
+
+struct member_host {
     struct pages_host host;
-    atomic_bool *is_cancelled;
+    const atomic_bool *is_cancelled;
     uint64_t deadline_ns;
 };
 
 /* The protocol sleeps only before it repeats a request. */
 static bool may_continue(struct pages_host *host, uint64_t ns)
 {
-    const struct measurement *m = BASE_CONTAINER(host, struct measurement, host);
+    const struct member_host *m = BASE_CONTAINER(host, struct member_host, host);
     return ns == 0 && !*m->is_cancelled && node_get_monotonic_ns(true) < m->deadline_ns;
 }
 
-int pages_measure_on_member(struct node *node, const char *keyspace, atomic_bool *is_cancelled,
-                            uint64_t *bytes)
+int pages_read_on_member(struct node *node, const char *keyspace, const atomic_bool *is_cancelled,
+                         pages_reader_fn *reader, void *ctx, struct base_err *err)
 {
     static const struct pages_host_ops ops = {.sleep = may_continue};
-    struct measurement m = {{&ops, node_real_clock(), node_real_random(), ""},
+    struct member_host m = {{&ops, node_real_clock(), node_real_random(), ""},
                             is_cancelled,
-                            node_get_monotonic_ns(true) + MEASUREMENT_NS_MAX};
+                            node_get_monotonic_ns(true) + MEMBER_READ_NS_MAX};
     struct pages_store_config location = {.node = node};
     struct pages_config config = {.host = &m.host, .limits = &pages_default_limits};
     snprintf(location.keyspace, sizeof location.keyspace, "%s", keyspace);
-    BASE_TRY(pages_store_open(&location, &config.store, NULL));
+    BASE_TRY(pages_store_open(&location, &config.store, err));
 
     /* The process's cache would keep its memory after the call. */
     config.cache = pages_cache_new(4 << 20);
     struct pages_connection *db = config.cache ? pages_connection_new(&config) : NULL;
-    const int rc = db ? pages_measure_history(db, bytes, &(struct base_err){0}) : BASE_E_NOMEM;
+    const int rc = db ? reader(db, ctx, err) : base_err_no_memory(err, NULL);
 
     if (db)
         pages_connection_free(db);
@@ -326,4 +334,16 @@ int pages_measure_on_member(struct node *node, const char *keyspace, atomic_bool
         pages_cache_free(config.cache);
     pages_store_close(config.store);
     return rc;
+}
+
+static int measure_history(struct pages_connection *db, void *bytes, struct base_err *err)
+{
+    return pages_measure_history(db, bytes, err);
+}
+
+int pages_measure_on_member(struct node *node, const char *keyspace, atomic_bool *is_cancelled,
+                            uint64_t *bytes)
+{
+    return pages_read_on_member(node, keyspace, is_cancelled, measure_history, bytes,
+                                &(struct base_err){0});
 }

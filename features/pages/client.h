@@ -31,8 +31,18 @@ void pages_client_close(struct pages_client *client);
 struct pages_connection *pages_client_get_connection(struct pages_client *client);
 struct pages_host *pages_client_get_host(struct pages_client *client);
 
-/* Runs pages_measure_history() on a member of the cluster, and blocks. Returns INTERRUPTED if a
- * request fails, after 30 seconds, or soon after another thread has set *is_cancelled. */
+/* Copies the untrusted name of a client or a leader with only printable ASCII, and returns `out`. */
+const char *pages_sanitize_name(const char *name, char out[MODEL_DB_NAME_SIZE]);
+
+/* Calls `reader` with a temporary connection of a member to the database of `keyspace`, and returns
+ * its result. The connection has the node's own rights, takes no lease, and must not be locked. Its
+ * calls block, and return INTERRUPTED if a request fails, after 30 seconds, or soon after another
+ * thread has set *is_cancelled. */
+typedef int pages_reader_fn(struct pages_connection *db, void *ctx, struct base_err *err);
+BASE_MUST int pages_read_on_member(struct node *node, const char *keyspace,
+                                   const atomic_bool *is_cancelled, pages_reader_fn *reader,
+                                   void *ctx, struct base_err *err);
+/* Runs pages_measure_history() through pages_read_on_member(). */
 BASE_MUST int pages_measure_on_member(struct node *node, const char *keyspace,
                                       atomic_bool *is_cancelled, uint64_t *bytes);
 

@@ -153,6 +153,10 @@ void serveri_http_metrics(struct serveri_call *call);
  * the result to call->response. Returns BASE_E_INVALID for a malformed body,
  * BASE_E_SYNTAX, or the statement's own error. */
 BASE_MUST int serveri_http_cql(struct serveri_call *call);
+/* Handles POST database (database.c). Appends the writers and the latest commits of a replicated
+ * database to call->response. Returns BASE_E_NOTFOUND if the keyspace has none,
+ * BASE_E_UNAUTHORIZED if the sender may not read it, or an error of pages_read_on_member(). */
+BASE_MUST int serveri_http_database(struct serveri_call *call);
 /* Handles POST sql (sql.c). Runs SQL statements for a superuser in a child process and appends the
  * results to call->response. Blocks for up to a minute. The errors are:
  *  - BASE_E_CLOSED if the node begins to stop;

@@ -191,6 +191,8 @@ const struct serveri_route serveri_routes[] = {
     {GET("/api/v1/session", PUBLIC), .respond = serveri_handle_get_session},
     /* The statement then needs the same permissions as over the native protocol. */
     {POST("/api/v1/cql", LOGIN), .run = serveri_http_cql, .language = SERVERI_CQL},
+    /* The handler checks the role's permissions on the keyspace. */
+    {POST("/api/v1/database", LOGIN), .run = serveri_http_database},
     /* The child process has the node's own rights, to which roles do not apply. */
     {POST("/api/v1/sql", SUPERUSER), .run = serveri_http_sql, .language = SERVERI_SQL,
      .is_long = true},
