@@ -5,11 +5,9 @@
 #include "base/json.h"
 #include "replication/replication.h"
 
-void serveri_history_add(struct serveri_history *history, const struct repl_stats *stats,
-                         struct base_mono_ns now)
+static void take_sample(struct serveri_history_sample *sample, const struct repl_stats *stats,
+                        struct base_mono_ns now)
 {
-    struct serveri_history_sample *sample =
-        &history->samples[history->count++ % SERVERI_HISTORY_SAMPLES];
     sample->time = now;
     sample->reads = (uint32_t)(stats->read_latency.count + stats->range_latency.count);
     sample->writes = (uint32_t)(stats->write_latency.count + stats->conditional_latency.count);
@@ -17,6 +15,12 @@ void serveri_history_add(struct serveri_history *history, const struct repl_stat
         sample->latencies[i] =
             (uint32_t)(stats->read_latency.counts[i] + stats->range_latency.counts[i] +
                        stats->write_latency.counts[i] + stats->conditional_latency.counts[i]);
+}
+
+void serveri_history_add(struct serveri_history *history, const struct repl_stats *stats,
+                         struct base_mono_ns now)
+{
+    take_sample(&history->samples[history->count++ % SERVERI_HISTORY_SAMPLES], stats, now);
 }
 
 static void put_interval(struct base_json_writer *w, const struct serveri_history_sample *start,
@@ -45,8 +49,8 @@ static void put_interval(struct base_json_writer *w, const struct serveri_histor
     base_json_close_object(w);
 }
 
-int serveri_history_write(const struct serveri_history *history, struct base_mono_ns now,
-                          struct base_buf *out)
+int serveri_history_write(const struct serveri_history *history, const struct repl_stats *stats,
+                          struct base_mono_ns now, struct base_buf *out)
 {
     const uint64_t size = SERVERI_HISTORY_SAMPLES;
     const uint64_t oldest = history->count > size ? history->count - size : 0;
@@ -55,6 +59,12 @@ int serveri_history_write(const struct serveri_history *history, struct base_mon
     base_json_open_array(&w, NULL);
     for (uint64_t i = oldest; i + 1 < history->count; i++)
         put_interval(&w, &history->samples[i % size], &history->samples[(i + 1) % size], now);
+
+    if (stats && history->count) {
+        struct serveri_history_sample present;
+        take_sample(&present, stats, now);
+        put_interval(&w, &history->samples[(history->count - 1) % size], &present, now);
+    }
     base_json_close_array(&w);
     return base_json_finish(&w);
 }

@@ -29,8 +29,10 @@ void serveri_history_add(struct serveri_history *history, const struct repl_stat
                          struct base_mono_ns now);
 /* Appends the intervals between the samples to `out` as a JSON array, oldest first. Each has
  * "age_ms" (since its end, so that clocks need not agree), "duration_ms", "reads", "writes", and
- * "buckets" in the format of proxyhistograms. Fails with NOMEM or LIMIT. */
-BASE_MUST int serveri_history_write(const struct serveri_history *history, struct base_mono_ns now,
+ * "buckets" in the format of proxyhistograms. Unless `stats` is NULL, a last interval of any length
+ * leads from the newest sample to those current counts. Fails with NOMEM or LIMIT. */
+BASE_MUST int serveri_history_write(const struct serveri_history *history,
+                                    const struct repl_stats *stats, struct base_mono_ns now,
                                     struct base_buf *out);
 
 #endif

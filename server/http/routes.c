@@ -107,8 +107,10 @@ static void respond_with_commands(struct serveri_call *call)
 
 static void respond_with_history(struct serveri_call *call)
 {
-    const int rc = serveri_history_write(call->history, net_loop_now(call->node->cluster->loop),
-                                         &call->response);
+    const struct node_cluster *cluster = call->node->cluster;
+    const struct repl_stats *stats = cluster->repl ? repl_get_stats(cluster->repl) : NULL;
+    const int rc =
+        serveri_history_write(call->history, stats, net_loop_now(cluster->loop), &call->response);
     if (rc == BASE_OK) {
         net_http_respond(call->request, 200, "application/json", base_buf_view(&call->response));
     } else {

@@ -171,9 +171,46 @@ const tests = {
             modules.history.points(members.map(list => modules.history.intervals(list, 100)));
         }`);
         assert.deepEqual(points, [
-            { time: 91.5, reads: 10, writes: 0, p50: 10, p99: 10 },
-            { time: 96.5, reads: 21, writes: 0, p50: 10, p99: 900 },
+            { time: 89, reads: 10, writes: 0, p50: 10, p99: 10 },
+            { time: 94, reads: 10, writes: 0, p50: 10, p99: 10 },
+            { time: 99, reads: 21, writes: 0, p50: 10, p99: 900 },
         ]);
+    },
+
+    async 'the latency chart shows a short burst between idle samples'() {
+        /* Each member reports ten idle minutes, except for the interval at index `burst`. */
+        let burst = -1;
+        const history = () =>
+            Array.from({ length: 121 }, (_, i) => ({
+                age_ms: Math.max(0, (119 - i) * 5000 + 300),
+                duration_ms: i < 120 ? 5000 : 300,
+                reads: i === burst ? 100 : 0,
+                writes: 0,
+                buckets: i === burst ? [[900, 100]] : [],
+            }));
+        const page = await newPage();
+        await page.route(/proxyhistograms/, route => route.abort());
+        await page.route(/v1\/history/, route => route.fulfill({ json: history() }));
+        const canvas = page.getByRole('img', { name: /^Latency/ }).locator('canvas');
+        /* Only the purple of the p99 has much more red than green. */
+        const hasColour = () =>
+            canvas.evaluate(element => {
+                const { data } = element.getContext('2d').getImageData(0, 0, element.width, element.height);
+                return data.some((red, i) => i % 4 === 0 && data[i + 3] > 200 && red - data[i + 1] > 40);
+            });
+
+        await page.goto(url);
+        assert.equal(await hasColour(), false);
+
+        /* The burst occurs while the page is hidden. */
+        burst = 60;
+        await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')));
+        await until(hasColour);
+
+        /* The burst occurs just before the page is opened. */
+        burst = 120;
+        await page.reload();
+        await until(hasColour);
     },
 
     async 'the legend and the list of nodes fit on a laptop screen'() {
@@ -332,6 +369,19 @@ const tests = {
         await page.getByLabel('Keyspace').fill('system');
         await page.getByRole('button', { name: 'More rows' }).click();
         await page.getByText('700 rows', { exact: true }).waitFor();
+    },
+
+    async 'operations begin with the everyday ones, and end with the irreversible ones'() {
+        const page = await newPage();
+        await page.goto(`${url}/#/operations`);
+        const links = page.getByRole('table', { name: 'commands' }).getByRole('link');
+        await links.first().waitFor();
+        const names = await links.allTextContents();
+        const commands = await api('commands');
+        const irreversible = commands.filter(command => command.final).map(command => command.name);
+        assert.equal(names.length, commands.length);
+        assert.deepEqual(names.slice(0, 2), ['status', 'info']);
+        assert.deepEqual(names.slice(-irreversible.length), irreversible);
     },
 
     async 'operations ask once more, and only superusers may'() {

@@ -51,6 +51,11 @@ function times(ticks, timeZone) {
     return labels.map((label, i) => (label === labels[i - 1] ? '' : label));
 }
 
+/* Returns the indexes of the values that border on a gap. They are drawn as dots, because the line of a
+ * single value has no length, and that of a few is shorter than a pixel. */
+const besideGaps = values =>
+    values.flatMap((value, i) => (value !== null && [values[i - 1], values[i + 1]].includes(null) ? i : []));
+
 /* `series` is [{label, colour: a custom property's name}]. `format` formats a value. `summary` gives the
  * newest values as text, for screen readers. With `time`, x is in seconds since 1970, displayed in
  * `timeZone` (default: the browser's). */
@@ -92,7 +97,11 @@ export function lineChart({
                 label: one.label,
                 width: 2,
                 stroke: () => style(one.colour),
-                points: { show: points },
+                points: {
+                    show: points,
+                    fill: () => style(one.colour),
+                    filter: (drawn, i) => (points ? null : besideGaps(drawn.data[i])),
+                },
                 value: (_, value) => (value === null || value === undefined ? '–' : format(value)),
             })),
         ],

@@ -3,7 +3,8 @@
  *
  * A column is {title, text(row) → a string or an element, value(row) → the sort key (default: the
  * text), number: right-aligned, minor: hidden on small screens}. `search` is true, false, or 'auto' to
- * enable it when there are many rows. `link` returns the link target of a row's first cell. */
+ * enable it when there are many rows. `link` returns the link target of a row's first cell. `sort` is the
+ * index of the column that orders the rows at first, or null to keep the order in which they are given. */
 import { el } from './dom.js';
 import { count } from './format.js';
 
@@ -84,9 +85,9 @@ export function grid({ label, columns, key, sort = 0, descending = false, search
     function draw() {
         const matches = row => columns.some(one => String(valueOf(one, row)).toLowerCase().includes(wanted));
         const order = descending ? -1 : 1;
-        const sorted = (wanted ? all.filter(matches) : [...all]).sort(
-            (a, b) => order * compare(valueOf(columns[sort], a), valueOf(columns[sort], b)),
-        );
+        const sorted = wanted ? all.filter(matches) : [...all];
+        if (sort !== null)
+            sorted.sort((a, b) => order * compare(valueOf(columns[sort], a), valueOf(columns[sort], b)));
         const lines = sorted.slice(0, shown).map(row => {
             const id = key(row);
             if (!rows.has(id)) rows.set(id, newRow(row));

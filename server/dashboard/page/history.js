@@ -4,13 +4,14 @@ import { between, merge, percentile } from './latencies.js';
 const STEP_S = 5;
 const STEPS_MAX = 120;
 
-/* Returns a member's intervals in seconds of the browser's clock. The response arrived at `now`. */
+/* Returns a member's intervals in seconds of the browser's clock. The response arrived at `now`. The last
+ * interval may have just begun, so a rate is taken over at least a second. */
 export const intervals = (response, now) =>
     response.map(({ age_ms, duration_ms, reads, writes, buckets }) => ({
         start: now - (age_ms + duration_ms) / 1000,
         end: now - age_ms / 1000,
-        reads: (1000 * reads) / duration_ms,
-        writes: (1000 * writes) / duration_ms,
+        reads: reads / Math.max(1, duration_ms / 1000),
+        writes: writes / Math.max(1, duration_ms / 1000),
         latencies: between([], buckets),
     }));
 
@@ -28,11 +29,12 @@ export function combine(time, parts) {
 }
 
 /* Returns the combined points of the members' intervals, oldest first. Members take their samples at
- * different moments, so the points end where the first of the histories ends. */
+ * different moments, so the points end where the first of the histories ends. No interval but the last is
+ * shorter than a step, so each of them up to there contributes to a point. */
 export function points(members) {
     const lists = members.filter(list => list.length);
     if (lists.length === 0) return [];
-    const newest = Math.min(...lists.map(list => list.at(-1).end)) - STEP_S / 2;
+    const newest = Math.min(...lists.map(list => list.at(-1).end));
     return Array.from({ length: STEPS_MAX }, (_, i) => newest - i * STEP_S)
         .reverse()
         .flatMap(time => {

@@ -8,6 +8,16 @@ import { grid } from './grid.js';
 import { isSuperuser, login } from './login.js';
 import { memberSelect } from './members.js';
 
+/* The commands that an operator needs most often, in that order. */
+const EVERYDAY = 'status info tablestats compactionstats netstats repair flush snapshot cleanup compact';
+
+/* The list has the everyday commands, then those that only read, those that make changes, and those that
+ * cannot be undone. Each of the last three groups keeps the node's alphabetical order. */
+function rank({ name, changes, final }) {
+    const everyday = EVERYDAY.split(' ');
+    return everyday.includes(name) ? everyday.indexOf(name) : everyday.length + changes + final;
+}
+
 /* Splits words as a shell does: 'a b' and "a b" are one word. */
 export const words = text =>
     (text.match(/'[^']*'|"[^"]*"|\S+/g) || []).map(word => word.replace(/^(['"])(.*)\1$/, '$2'));
@@ -142,6 +152,7 @@ export function open(view, given) {
     const list = grid({
         label: 'commands',
         key: command => command.name,
+        sort: null,
         search: true,
         link: command => `#/operations/${command.name}${address ? `/${address}` : ''}`,
         columns: [
@@ -158,7 +169,7 @@ export function open(view, given) {
     view.append(place, card('Operations', list.element));
     get('commands').then(
         commands => {
-            list.update(commands);
+            list.update(commands.sort((a, b) => rank(a) - rank(b)));
             const command = commands.find(one => one.name === name);
             if (!command) return;
             chosen = operation(command, address);

@@ -66,8 +66,6 @@ function insertGap(history) {
         remember(history, { time: last + 0.001, reads: null, writes: null, p50: null, p99: null });
 }
 
-const insertAllGaps = () => [cluster.history, ...cluster.histories.values()].forEach(insertGap);
-
 /* Members. */
 
 async function pollRing() {
@@ -196,7 +194,7 @@ function prepend(history, recorded) {
     for (const [name, values] of Object.entries(history)) values.unshift(...older.map(point => point[name]));
 }
 
-/* Fills in the time before the page was opened. */
+/* Fills in the time before the page became visible. */
 async function loadHistories() {
     const now = () => Date.now() / 1000;
     const recorded = await askMembers(cluster.nodes, 'history', response => intervals(response, now()));
@@ -232,7 +230,7 @@ async function refresh() {
     } catch (error) {
         cluster.silentSince ||= Date.now();
         cluster.problem = error.message;
-        insertAllGaps();
+        [cluster.history, ...cluster.histories.values()].forEach(insertGap);
         pauseMs = Math.min(PAUSE_MS_MAX, pauseMs * 1.5);
         notify();
     } finally {
@@ -244,8 +242,13 @@ async function refresh() {
 export function start() {
     document.addEventListener('visibilitychange', () => {
         clearTimeout(timer);
-        samples.clear(); /* rates would otherwise cover the whole time that the page was hidden */
-        insertAllGaps();
+        if (document.hidden) return;
+
+        /* The page has no samples of the time that it was hidden, but the members have recorded it. */
+        samples.clear();
+        cluster.history = newHistory();
+        cluster.histories.clear();
+        loading = null;
         refresh();
     });
     return refresh();

@@ -24,7 +24,7 @@ TEST(the_newest_intervals_are_reported_in_order)
         base_histogram_add(&stats.conditional_latency, 1);
         serveri_history_add(&history, &stats, now);
         base_buf_reset(&json);
-        ck_assert_int_eq(serveri_history_write(&history, now, &json), BASE_OK);
+        ck_assert_int_eq(serveri_history_write(&history, NULL, now, &json), BASE_OK);
 
         struct base_json_walk walk;
         bool more;
@@ -38,5 +38,25 @@ TEST(the_newest_intervals_are_reported_in_order)
         }
         ck_assert_uint_eq(left, 0);
     }
+    base_buf_fini(&json);
+}
+
+TEST(requests_since_the_newest_sample_are_reported)
+{
+    struct serveri_history history = {0};
+    struct repl_stats stats = {0};
+    struct base_buf json;
+    base_buf_init(&json, 1 << 20);
+    serveri_history_add(&history, &stats, (struct base_mono_ns){1000000000});
+    base_histogram_add_many(&stats.write_latency, 1, 7);
+    ck_assert_int_eq(
+        serveri_history_write(&history, &stats, (struct base_mono_ns){1300000000}, &json), BASE_OK);
+
+    struct base_json_walk walk;
+    bool more;
+    base_json_walk_begin(&walk, base_buf_view(&json));
+    ck_assert(base_json_walk_next(&walk, &more, NULL) == BASE_OK && more);
+    ck_assert_uint_eq(get_number(walk.value, "duration_ms"), 300);
+    ck_assert_uint_eq(get_number(walk.value, "writes"), 7);
     base_buf_fini(&json);
 }
