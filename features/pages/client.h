@@ -31,7 +31,7 @@ void pages_client_close(struct pages_client *client);
 struct pages_connection *pages_client_get_connection(struct pages_client *client);
 struct pages_host *pages_client_get_host(struct pages_client *client);
 
-/* Copies the untrusted name of a client or a leader with only printable ASCII, and returns `out`. */
+/* Copies the untrusted name of a client or leader with only printable ASCII. Returns `out`. */
 const char *pages_sanitize_name(const char *name, char out[MODEL_DB_NAME_SIZE]);
 
 /* Calls `reader` with a temporary connection of a member to the database of `keyspace`, and returns
