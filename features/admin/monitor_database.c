@@ -24,8 +24,8 @@ enum {
 struct head {
     struct base_uuid id;
     int waiter_count;                 /* from repl_leader_count_waiters() */
-    struct model_db_state state, all; /* `all` has admitted the arrivals */
-    struct model_db_arrivals arrivals;
+    struct model_db_state state, all; /* `all` has admitted the waitlist */
+    struct model_db_waitlist waitlist;
     struct model_db_history history;
 };
 
@@ -39,7 +39,7 @@ static void count_waiters(void *ctx, struct repl *repl)
 /* The caller has entered the store. */
 static int read_registers(struct node *node, const struct model_table *table, struct head *head)
 {
-    void *const registers[MODEL_DB_SLOT_LOG] = {&head->state, &head->arrivals, &head->history};
+    void *const registers[MODEL_DB_SLOT_LOG] = {&head->state, &head->waitlist, &head->history};
     struct model_db_key keys[3];
     const struct model_range range = {
         .lo = model_db_encode_key(table, MODEL_DB_SLOT_STATE, MODEL_KEY_BEFORE, &keys[0]),
@@ -73,8 +73,8 @@ static int read_registers(struct node *node, const struct model_table *table, st
 static void observe(struct admini_monitor *m, struct head *head, struct admini_database *db)
 {
     head->all = head->state;
-    if (model_db_queues_agree(&head->state, &head->arrivals))
-        model_db_draft_state(&head->state, &head->arrivals, (struct model_db_ticket){0},
+    if (model_db_queues_agree(&head->state, &head->waitlist))
+        model_db_draft_state(&head->state, &head->waitlist, (struct model_db_ticket){0},
                              &head->all);
 
     /* A lone writer keeps its ticket from one commit to the next. */

@@ -75,7 +75,7 @@ struct store {
 
     /* The replica of the head that is asked for the leader, from 0. */
     unsigned leader;
-    unsigned messenger; /* as in the latest reply */
+    unsigned await_replica; /* as in the latest reply */
     uint64_t avoided_until_ms[AVOIDED_MAX], declined_until_ms;
 
     int64_t server_us;       /* the latest reading of the servers' clock, or 0 */
@@ -757,9 +757,9 @@ static int ask_leader(struct store *s, const struct model_db_request *request,
     if (model_schema_keyspace(s->tables.schema, s->tables.head->keyspace)->replication.count > 2)
         policy->timeout_ms += DISTANT_MS;
 
-    const bool uses_messenger =
-        request->kind == MODEL_DB_AWAIT && s->messenger && !is_avoided(s, s->messenger - 1);
-    policy->replica = uses_messenger ? s->messenger : s->leader + 1;
+    const bool takes_detour =
+        request->kind == MODEL_DB_AWAIT && s->await_replica && !is_avoided(s, s->await_replica - 1);
+    policy->replica = takes_detour ? s->await_replica : s->leader + 1;
     const struct node_leader_call call = {.head = s->tables.head,
                                           .pkey = model_db_encode_key(s->tables.head, 0, 0, &key),
                                           .epoch = s->tables.schema->epoch,
@@ -771,7 +771,7 @@ static int ask_leader(struct store *s, const struct model_db_request *request,
     struct model_db_reply head = {.held_ns = wait_ns};
     if (rc == BASE_OK && reply->len >= sizeof head)
         memcpy(&head, reply->data, sizeof head);
-    s->messenger = (uint8_t)head.messenger;
+    s->await_replica = (uint8_t)head.await_replica;
     choose_leader(s, policy->replica - 1, rc, &head);
 
     /* The time for which the leader has held the request says nothing about the network. */

@@ -13,7 +13,7 @@ static const struct {
     bool has_queue;
 } layouts[MODEL_DB_SLOT_LOG] = {
     [MODEL_DB_SLOT_STATE] = {offsetof(struct model_db_state, queue.tickets), true},
-    [MODEL_DB_SLOT_ARRIVALS] = {offsetof(struct model_db_arrivals, queue.tickets), true},
+    [MODEL_DB_SLOT_WAITLIST] = {offsetof(struct model_db_waitlist, queue.tickets), true},
     [MODEL_DB_SLOT_HISTORY] = {sizeof(struct model_db_history), false},
 };
 
@@ -77,21 +77,21 @@ int model_db_register_decode(enum model_db_slot slot, struct base_slice in, void
 /* The queue of writers. */
 
 bool model_db_queues_agree(const struct model_db_state *state,
-                           const struct model_db_arrivals *arrivals)
+                           const struct model_db_waitlist *waitlist)
 {
-    const uint64_t waiting = arrivals->version - state->admitted;
-    return waiting <= arrivals->queue.count && state->queue.count + waiting <= MODEL_DB_QUEUE_MAX;
+    const uint64_t waiting = waitlist->version - state->admitted;
+    return waiting <= waitlist->queue.count && state->queue.count + waiting <= MODEL_DB_QUEUE_MAX;
 }
 
 void model_db_draft_state(const struct model_db_state *state,
-                          const struct model_db_arrivals *arrivals, struct model_db_ticket ticket,
+                          const struct model_db_waitlist *waitlist, struct model_db_ticket ticket,
                           struct model_db_state *next)
 {
     struct model_db_queue *queue = &next->queue;
     *next = *state;
-    for (; next->admitted < arrivals->version; next->admitted++)
+    for (; next->admitted < waitlist->version; next->admitted++)
         queue->tickets[queue->count++] =
-            arrivals->queue.tickets[arrivals->queue.count - (arrivals->version - next->admitted)];
+            waitlist->queue.tickets[waitlist->queue.count - (waitlist->version - next->admitted)];
 
     size_t kept = 0;
     for (size_t i = 0; i < queue->count; i++) {

@@ -11,7 +11,7 @@
 /* The rows of the head. Three registers precede the log. */
 enum model_db_slot {
     MODEL_DB_SLOT_STATE,
-    MODEL_DB_SLOT_ARRIVALS,
+    MODEL_DB_SLOT_WAITLIST,
     MODEL_DB_SLOT_HISTORY,
     MODEL_DB_SLOT_LOG
 };
@@ -66,14 +66,17 @@ struct model_db_state {
     struct model_db_tip tip;
     uint64_t last_chunk; /* the greatest that has been reserved */
     uint64_t renewed_ms; /* the holder's clock at its latest renewal, or 0 before the first */
-    uint64_t admitted;   /* the number of arrivals that have ever entered `queue` */
+    uint64_t admitted;   /* the number of tickets that have ever moved from the waitlist */
     struct model_db_queue queue;
 };
 
-/* The writers are those of the state's queue, followed by the arrivals that it has not admitted.
- * The first of them holds the turn. */
-struct model_db_arrivals {
-    uint64_t version; /* also the number of arrivals ever, of which `queue` has the latest */
+/* A writer without a leader appends its ticket to the waitlist, so that it does not fail the
+ * holder's next swap of the state. That swap admits the ticket to the state's queue.
+ *
+ * The writers are those of the state's queue, followed by the tickets that it has not admitted.
+ * The first of them holds the turn, which is the database's write lock. */
+struct model_db_waitlist {
+    uint64_t version; /* also the number of tickets ever, of which `queue` has the latest */
     struct model_db_queue queue;
 };
 
@@ -113,11 +116,11 @@ BASE_MUST int model_db_register_decode(enum model_db_slot slot, struct base_slic
 
 /* Returns true if the two registers can be from the same moment. The next function requires it. */
 bool model_db_queues_agree(const struct model_db_state *state,
-                           const struct model_db_arrivals *arrivals);
-/* Sets *next to `state` with all arrivals admitted, and without the tickets that the connection of
- * `ticket` had before it. */
+                           const struct model_db_waitlist *waitlist);
+/* Sets *next to `state` with the whole waitlist admitted, and without the tickets that the
+ * connection of `ticket` had before it. */
 void model_db_draft_state(const struct model_db_state *state,
-                          const struct model_db_arrivals *arrivals, struct model_db_ticket ticket,
+                          const struct model_db_waitlist *waitlist, struct model_db_ticket ticket,
                           struct model_db_state *next);
 
 static inline bool model_db_is_same_ticket(const struct model_db_ticket *a,

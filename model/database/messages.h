@@ -74,7 +74,7 @@ struct model_db_reply {
     uint64_t replica; /* the leader's place among the replicas of the head, from 1 */
     /* If not 0, the replica through which the next AWAIT should go. That one can announce the turn
      * half a round trip before the leader. */
-    uint64_t messenger;
+    uint64_t await_replica;
     uint64_t held_ns;  /* from the request's arrival to the reply */
     uint64_t lease_ns; /* from the request's arrival to the end of `lease`, or 0 without one */
     uint64_t position; /* of a ticket that waits at the leader, from 1; otherwise 0 */

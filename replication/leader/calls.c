@@ -340,7 +340,7 @@ static int route(struct repl *repl, struct repli_leader_request *r, struct base_
     if (ring_set_has(replicas, repli_self_index(repl))) {
         struct repli_leader *k = repli_leader_find(repl, head);
         if (!k)
-            return base_err_set(err, BASE_E_BUSY, "this node cannot keep another database");
+            return base_err_set(err, BASE_E_BUSY, "this node cannot lead another database");
         detach(repl, r);
         repli_leader_serve(k, r);
         return BASE_OK;

@@ -9,11 +9,9 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-enum {
-    LEADERS_MAX = 1024,
-    CROWD_MIN =
-        2, /* behind fewer waiters, an AWAIT has no time for the detour through a messenger */
-};
+enum { LEADERS_MAX = 1024 };
+/* Behind fewer waiters than this, an AWAIT has no time for the detour through another replica. */
+enum { CROWD_MIN = 2 };
 #define RENEWAL_NS (80 * REPLI_LEADER_MS)   /* of the leader's own lease, while it is in use */
 #define EXTENSION_NS (40 * REPLI_LEADER_MS) /* the least that is worth a reply to a WATCH */
 #define IDLE_NS REPLI_STANDING_IDLE_NS
@@ -32,7 +30,7 @@ static void refuse(struct repli_leader *k, struct repli_leader_request *r, int r
 static void refuse_all(struct repli_leader *k, int rc, const char *text)
 {
     FOREACH_REQUEST (r, k)
-        if (r != k->swapper)
+        if (r != k->writing)
             refuse(k, r, rc, text);
 }
 
@@ -57,7 +55,7 @@ static void reply(struct repli_leader *k, struct repli_leader_request *r)
                                   .lease_ns = repli_leader_grant(k, r)};
     head.replica = find_replica(k, k->repl->config.host_id);
     if (repli_leader_count_waiters(k) >= CROWD_MIN)
-        head.messenger = find_replica(k, k->standing->messenger);
+        head.await_replica = find_replica(k, k->standing->fastest_peer);
     if (r->body.kind == MODEL_DB_READ)
         repli_record_read_latency(k->repl,
                                   &(struct model_read){.table_id = k->table_id, .pkey = k->pkey},
@@ -109,15 +107,15 @@ static bool is_next_different(const struct repli_leader *k)
 
 static void write_next_state(struct repli_leader *k, struct repli_leader_request *r)
 {
-    /* A client that has seen no writer concludes from a swap of the arrivals that it has the turn.
-     * The first writer therefore counts as an arrival, so that such a swap fails. */
+    /* A client that has seen no writer concludes from a swap of the waitlist that it has the turn.
+     * The first writer therefore also advances the waitlist, so that such a swap fails. */
     k->next.admitted +=
-        k->next.queue.count && !k->state.queue.count && k->state.admitted == k->arrivals.version;
+        k->next.queue.count && !k->state.queue.count && k->state.admitted == k->waitlist.version;
 
-    BASE_ASSERT(!k->swapper && k->next.version == k->state.version);
+    BASE_ASSERT(!k->writing && k->next.version == k->state.version);
     BASE_ASSERT(k->next.tip.commit_id == k->state.tip.commit_id ||
                 !repli_leader_has_readers(k)); /* invariant 3 */
-    k->swapper = r;
+    k->writing = r;
     k->next.version++;
     repli_leader_write(
         k, MODEL_DB_SLOT_STATE, model_db_register_encode(MODEL_DB_SLOT_STATE, &k->next, k->encoded),
@@ -144,10 +142,10 @@ static void try_write(struct repli_leader *k, struct repli_leader_request *r)
         if (is_current)
             refuse(k, r, BASE_E_CONDITION, "the register has changed");
     } else if (is_swap &&
-               (body->slot == MODEL_DB_SLOT_ARRIVALS || !body->data.len || !can_log(k, body))) {
+               (body->slot == MODEL_DB_SLOT_WAITLIST || !body->data.len || !can_log(k, body))) {
         decline(k, r);
     } else if (is_swap && body->slot == MODEL_DB_SLOT_HISTORY) {
-        k->swapper = r;
+        k->writing = r;
         k->next = k->state;
         repli_leader_write(k, MODEL_DB_SLOT_HISTORY, body->data, body->commit);
     } else if (!repli_leader_draft(k, r)) {
@@ -195,7 +193,7 @@ static void serve_requests(struct repli_leader *k)
 {
     /* A round may end at once, and its end changes the list. */
     const uint64_t round_count = k->standing->round_count;
-    BASE_ASSERT(can_serve(k) && !k->swapper); /* invariant 1 */
+    BASE_ASSERT(can_serve(k) && !k->writing); /* invariant 1 */
     answer_reads(k);
     FOREACH_REQUEST (r, k) {
         if (r->body.kind > MODEL_DB_AWAIT)
@@ -259,7 +257,7 @@ static void seek_ballot(struct repli_leader *k)
     const int leased = repli_standing_find_other(k->repl, k->table_id, k->pkey);
 
     /* Mere readers take the ballot neither from a leader nor from writers that bypass it. */
-    const bool is_taken = leased >= 0 || k->now_ns < k->standing->rivalry_until_ns;
+    const bool is_taken = leased >= 0 || k->now_ns < k->standing->contended_until_ns;
     FOREACH_REQUEST (r, k) {
         const int other = leased >= 0 ? leased : repli_leader_find_preferred(k, r);
         if (can_forward(k, r, other)) {
@@ -272,8 +270,8 @@ static void seek_ballot(struct repli_leader *k)
         }
     }
 
-    if (!TAILQ_EMPTY(&k->requests) && k->now_ns < k->standing->courtesy_until_ns)
-        repli_leader_wake_at(k, k->standing->courtesy_until_ns);
+    if (!TAILQ_EMPTY(&k->requests) && k->now_ns < k->standing->backoff_until_ns)
+        repli_leader_wake_at(k, k->standing->backoff_until_ns);
     else if (!TAILQ_EMPTY(&k->requests))
         repli_leader_acquire(k);
 }
@@ -295,15 +293,15 @@ static void step_once(struct repli_leader *k)
     repli_leader_expire_leases(k);
     repli_leader_choose_lease(k);
     if (!k->table)
-        refuse_all(k, BASE_E_UNAVAILABLE, "the node has stopped keeping the database; retry");
+        refuse_all(k, BASE_E_UNAVAILABLE, "the node has stopped leading the database; retry");
 
     FOREACH_REQUEST (r, k) {
         const uint64_t deadline_ns = r->arrived_ns + r->call->timeout_ns;
-        if (r != k->swapper && is_outdated(k, r))
+        if (r != k->writing && is_outdated(k, r))
             refuse(k, r, BASE_E_STALE, "the schema has changed");
-        else if (r != k->swapper && k->now_ns >= deadline_ns)
+        else if (r != k->writing && k->now_ns >= deadline_ns)
             refuse(k, r, BASE_E_UNAVAILABLE, "the leader has not obtained the head in time");
-        else if (r != k->swapper)
+        else if (r != k->writing)
             repli_leader_wake_at(k, deadline_ns);
     }
 
@@ -356,9 +354,9 @@ static void on_timer(struct repl *repl, struct repli_timer *timer)
 
 static void finish_write(struct repli_leader *k, const struct base_err *result)
 {
-    struct repli_leader_request *r = k->swapper;
+    struct repli_leader_request *r = k->writing;
     const uint64_t sequence = k->state.tip.sequence;
-    k->swapper = NULL;
+    k->writing = NULL;
     if (base_err_code(result) == BASE_OK && k->next.version != k->state.version)
         repli_leader_adopt_state(k, r);
     if (r && k->table && k->state.tip.sequence != sequence)
@@ -472,7 +470,7 @@ void repli_leader_reset(struct repli_leader *k)
 void repli_leader_free(struct repli_leader *k)
 {
     FOREACH_REQUEST (r, k)
-        refuse(k, r, r == k->swapper ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE,
+        refuse(k, r, r == k->writing ? BASE_E_UNKNOWN : BASE_E_UNAVAILABLE,
                "this node is shutting down");
 
     repli_leader_drop_rows(k, 0, false);

@@ -93,9 +93,9 @@ struct repli_leader {
     /* The head. These are valid while the leader has a ballot that is not broken. */
     struct repli_leader_row rows[MODEL_DB_SLOT_LOG + MODEL_DB_LOG_COMMITS_MAX];
     struct model_db_state state, next; /* `next` is being drafted or written */
-    struct model_db_arrivals arrivals;
+    struct model_db_waitlist waitlist;
     uint8_t encoded[MODEL_DB_REGISTER_BYTES_MAX];
-    struct repli_leader_request *swapper; /* whose write is in progress, or NULL */
+    struct repli_leader_request *writing; /* whose write is in progress, or NULL */
     uint64_t announced_round; /* the latest in which a turn was announced before its write ended */
     /* If not 0, the holder is not known to be in a transaction. It can be removed from this time
      * on, unless it is REPLI_HOLDER_CONNECTED. */
@@ -116,10 +116,12 @@ struct repli_leader {
     uint64_t reach_ns, reach_until_ns;
     uint64_t quiet_until_ns; /* no lease is granted until then, because a commit is expected */
     uint64_t blocked_ns;     /* since when a write has been waiting for leases, or 0 */
-    /* What clients owe for delaying writes, by their hash. The debt is repaid at `until_ns`. */
-    struct repli_debt {
+    /* The penalties of the clients whose leases have delayed writes, by the client's hash. Each
+     * runs out at `until_ns`. It includes the delay of the write that began to wait at
+     * `blocked_ns`, without which it would run out at `earlier_ns`. */
+    struct repli_penalty {
         uint64_t until_ns, earlier_ns, blocked_ns;
-    } debts[64];
+    } penalties[64];
 };
 
 struct repli_leaders {
@@ -185,7 +187,7 @@ void repli_leader_acquire(struct repli_leader *k);
 /* Takes the rows of the acquisition. Returns false if they are unusable. */
 bool repli_leader_load(struct repli_leader *k, struct base_slice rows);
 /* Starts to write a register, and the next row of the log unless `commit` is empty. It also
- * writes the arrivals if k->next has admitted more than they have. */
+ * writes the waitlist if k->next has admitted more tickets than that has had. */
 void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct base_slice data,
                         struct base_slice commit);
 /* Frees the rows from `slot` on, except those that are not durable if `keeps_pending` is set. */

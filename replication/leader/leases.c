@@ -4,11 +4,12 @@
 
 /* A transaction that lasts longer than this renews its turn, and readers get leases again. */
 #define QUIET_NS (50 * REPLI_LEADER_MS)
-/* A delay of d costs a client d * d / DEBT_SCALE_NS, which is 20 s for a whole lease. The allowance
- * covers one such delay, so that the death of one process costs the rest of its role nothing. The
- * delay of a long lease counts as the same fraction of a usual one. */
-#define DEBT_SCALE_NS (2 * REPLI_LEADER_MS)
-#define DEBT_ALLOWED_NS (21000 * REPLI_LEADER_MS)
+/* A client that delays a write by d gets a penalty of d * d / PENALTY_SCALE_NS, which is 20 s for a
+ * whole lease. It gets no leases while its penalties exceed the allowance. That covers one such
+ * delay, so that the death of one process costs the rest of its role nothing. The delay of a long
+ * lease counts as the same fraction of a usual one. */
+#define PENALTY_SCALE_NS (2 * REPLI_LEADER_MS)
+#define PENALTY_ALLOWED_NS (21000 * REPLI_LEADER_MS)
 
 /* A reader has a lease without gaps if that lasts for four round trips: one in which the leader
  * obtains it, one until it has the next, and two in which the reader asks for that and hears of it.
@@ -54,9 +55,9 @@ struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id)
     return NULL;
 }
 
-static struct repli_debt *get_debt(struct repli_leader *k, uint64_t client)
+static struct repli_penalty *get_penalty(struct repli_leader *k, uint64_t client)
 {
-    return &k->debts[client % BASE_COUNT(k->debts)];
+    return &k->penalties[client % BASE_COUNT(k->penalties)];
 }
 
 static bool has_room(const struct repli_leader *k, uint64_t client)
@@ -82,7 +83,7 @@ uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_re
     if (!r->body.lease || k->standing->is_broken || r->call->epoch < repl_epoch(k->repl) ||
         until_ns <= k->now_ns || k->blocked_ns ||
         (is_for_holder ? !k->idle_until_ns : k->now_ns < k->quiet_until_ns) ||
-        get_debt(k, client)->until_ns > k->now_ns + DEBT_ALLOWED_NS)
+        get_penalty(k, client)->until_ns > k->now_ns + PENALTY_ALLOWED_NS)
         return 0;
 
     /* A duplicate READ may have renewed the lease for a commit that its holder has not seen. */
@@ -112,19 +113,20 @@ uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_re
  * that delay the same write cost their client only the longest of these delays. */
 static void end_lease(struct repli_leader *k, struct repli_lease *lease)
 {
-    struct repli_debt *debt = get_debt(k, lease->client);
+    struct repli_penalty *penalty = get_penalty(k, lease->client);
     if (k->blocked_ns && !lease->has_ended) {
-        if (debt->blocked_ns != k->blocked_ns && k->now_ns >= k->blocked_ns + lease->length_ns / 2)
+        if (penalty->blocked_ns != k->blocked_ns &&
+            k->now_ns >= k->blocked_ns + lease->length_ns / 2)
             REPLI_LEADER_LOG(k, BASE_LOG_INFO, "a recalled lease has delayed a write by %u ms",
                              (unsigned)((k->now_ns - k->blocked_ns) / REPLI_LEADER_MS));
-        if (debt->blocked_ns != k->blocked_ns)
-            debt->earlier_ns = debt->until_ns > k->now_ns ? debt->until_ns : k->now_ns;
-        debt->blocked_ns = k->blocked_ns;
+        if (penalty->blocked_ns != k->blocked_ns)
+            penalty->earlier_ns = penalty->until_ns > k->now_ns ? penalty->until_ns : k->now_ns;
+        penalty->blocked_ns = k->blocked_ns;
 
         const uint64_t end_ns = lease->until_ns < k->now_ns ? lease->until_ns : k->now_ns;
         const uint64_t delay_ns = (end_ns > k->blocked_ns ? end_ns - k->blocked_ns : 0) *
                                   MODEL_DB_LEASE_NS / lease->length_ns;
-        debt->until_ns = debt->earlier_ns + delay_ns * delay_ns / DEBT_SCALE_NS;
+        penalty->until_ns = penalty->earlier_ns + delay_ns * delay_ns / PENALTY_SCALE_NS;
     }
     lease->is_recalled = lease->has_ended = true;
 }

@@ -148,9 +148,9 @@ bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_reques
     }
 
     if (!is_swap)
-        model_db_draft_state(&k->state, &k->arrivals, leaver, next);
+        model_db_draft_state(&k->state, &k->waitlist, leaver, next);
     else if (model_db_register_decode(MODEL_DB_SLOT_STATE, r->body.data, next) != BASE_OK ||
-             next->admitted != k->arrivals.version)
+             next->admitted != k->waitlist.version)
         return false;
 
     /* Only a lone writer may keep its turn, and only if this node would notice its exit and
@@ -159,15 +159,15 @@ bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_reques
         (k->writer_count > 1 || queue->count > 1 || !is_direct(r) || repli_leader_would_move(k, r)))
         queue->count--;
 
-    /* The last place is left to an arrival that does not know of this writer. */
+    /* The last place is left to a client that joins the waitlist, unaware of this writer. */
     const struct repli_writer *first = find_first_waiter(k, queue);
     const bool adds = first && next->database_id && queue->count + 1 < MODEL_DB_QUEUE_MAX &&
                       !has_own_writer(k, queue, is_swap && next->renewed_ms);
     if (adds)
         queue->tickets[queue->count++] = first->ticket;
 
-    /* Admitting arrivals is no reason to write, because that would fail the holder's next swap. */
-    const uint64_t writer_count = k->state.queue.count + (k->arrivals.version - k->state.admitted);
+    /* Admitting tickets is no reason to write, because that would fail the holder's next swap. */
+    const uint64_t writer_count = k->state.queue.count + (k->waitlist.version - k->state.admitted);
     if (!is_swap && !adds && queue->count == writer_count)
         *next = k->state;
     next->version = k->state.version;

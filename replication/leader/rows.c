@@ -41,7 +41,7 @@ void repli_leader_acquire(struct repli_leader *k)
         enum model_db_slot slot;
     } never[] = {{MODEL_CONDITION_EXISTS, MODEL_DB_SLOT_STATE},
                  {MODEL_CONDITION_NOT_EXISTS, MODEL_DB_SLOT_STATE},
-                 {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_ARRIVALS},
+                 {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_WAITLIST},
                  {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_HISTORY}};
     uint8_t bytes[BASE_COUNT(never) * 2 * sizeof(struct model_db_key)];
     struct base_buf conditions = base_buf_fixed(bytes, sizeof bytes);
@@ -87,8 +87,8 @@ bool repli_leader_load(struct repli_leader *k, struct base_slice rows)
     const bool is_valid =
         k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
         decode_register(k, MODEL_DB_SLOT_STATE, &k->state, sizeof k->state) &&
-        decode_register(k, MODEL_DB_SLOT_ARRIVALS, &k->arrivals, sizeof k->arrivals) &&
-        model_db_queues_agree(&k->state, &k->arrivals);
+        decode_register(k, MODEL_DB_SLOT_WAITLIST, &k->waitlist, sizeof k->waitlist) &&
+        model_db_queues_agree(&k->state, &k->waitlist);
 
     /* Another leader may have reported the turn to its holder without changing the state. */
     if (!is_valid || k->state.version != known_version || !k->state.queue.count ||
@@ -161,11 +161,11 @@ void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct 
     base_arena_init(&arena);
     base_buf_init(&mutation, REPEATED_BYTES_MAX);
     int rc = set_row(k, slot, data, standing->ballot);
-    if (rc == BASE_OK && k->next.admitted > k->arrivals.version) {
-        k->arrivals.version = k->next.admitted;
-        k->arrivals.queue.count = 0;
-        data = model_db_register_encode(MODEL_DB_SLOT_ARRIVALS, &k->arrivals, k->encoded);
-        rc = set_row(k, MODEL_DB_SLOT_ARRIVALS, data, standing->ballot);
+    if (rc == BASE_OK && k->next.admitted > k->waitlist.version) {
+        k->waitlist.version = k->next.admitted;
+        k->waitlist.queue.count = 0;
+        data = model_db_register_encode(MODEL_DB_SLOT_WAITLIST, &k->waitlist, k->encoded);
+        rc = set_row(k, MODEL_DB_SLOT_WAITLIST, data, standing->ballot);
     }
     if (rc == BASE_OK && commit.len)
         rc = set_row(k, MODEL_DB_SLOT_LOG + model_db_count_logged(&k->state.tip), commit,
@@ -175,7 +175,7 @@ void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct 
 
     /* The replica that has forwarded the commit has kept it. */
     const struct base_uuid *sender =
-        commit.len && k->swapper->in ? &k->swapper->in->message.sender : NULL;
+        commit.len && k->writing->in ? &k->writing->in->message.sender : NULL;
     const bool has_crossed = sender && repli_standing_is_distant(k->repl, *sender);
     repli_delta_set_base(k->repl, k->table_id, REPLI_BASE_COMMIT,
                          has_crossed ? commit : (struct base_slice){0},
@@ -186,7 +186,7 @@ void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct 
         repli_standing_propose(k->repl, standing, base_buf_view(&mutation));
     } else {
         standing->is_broken = k->needs_step = true;
-        k->swapper = NULL;
+        k->writing = NULL;
     }
     base_buf_fini(&mutation);
     base_arena_fini(&arena);

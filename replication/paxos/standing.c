@@ -15,8 +15,8 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
-#define COURTESY_STEP_NS UINT64_C(50000000)
-#define RIVALRY_NS UINT64_C(2000000000)
+#define BACKOFF_STEP_NS UINT64_C(50000000)
+#define CONTENTION_NS UINT64_C(2000000000)
 #define STRAGGLER_NS UINT64_C(400000000)
 #define HEAD_START_US UINT64_C(1000000)
 #define FULL_NS UINT64_C(10000000000)
@@ -161,13 +161,13 @@ bool repli_standing_lacks_only(const struct repli_standing *shared, struct base_
            repli_round_is_met(s->repl, &s->round, &s->round.serial, is_agreed_or_assumed);
 }
 
-static void find_messenger(struct standing *s)
+static void find_fastest_peer(struct standing *s)
 {
-    s->shared.messenger = (struct base_uuid){0};
+    s->shared.fastest_peer = (struct base_uuid){0};
     for (const struct repli_vote *v = s->round.votes; v < s->round.votes + s->round.vote_count; v++)
         if (repli_vote_agreed(v) && !repli_is_self(s->repl, v->host_id) &&
             repli_standing_lacks_only(&s->shared, v->host_id))
-            s->shared.messenger = v->host_id;
+            s->shared.fastest_peer = v->host_id;
 }
 
 /* A node that its peers cannot reach learns of its successor only from the ballot in a refusal,
@@ -206,7 +206,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         if (end_ns > shared->lease_until_ns && repli_round_is_met(repl, r, &r->serial, has_leased))
             shared->lease_until_ns = end_ns;
         if (shared->phase == REPLI_STANDING_WRITING) {
-            find_messenger(s);
+            find_fastest_peer(s);
             repli_paxos_commit(repl, r);
             shared->ballot += REPLI_BALLOT_NODE_SLOTS;
         }
@@ -299,15 +299,15 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
 
     /* A distant proposer needs longer than the lease of its promise, so it is given ever more. */
     const uint64_t now_ns = repli_uptime(repl);
-    if (cause == REPLI_BY_ACCEPT || now_ns > s->shared.rivalry_until_ns)
-        s->shared.courtesy_until_ns = s->interruptions = 0;
+    if (cause == REPLI_BY_ACCEPT || now_ns > s->shared.contended_until_ns)
+        s->shared.backoff_until_ns = s->interruptions = 0;
     if (cause == REPLI_BY_PREPARE && !s->shared.is_broken)
-        s->shared.courtesy_until_ns = now_ns + s->interruptions++ % 16 * COURTESY_STEP_NS;
+        s->shared.backoff_until_ns = now_ns + s->interruptions++ % 16 * BACKOFF_STEP_NS;
     if (cause == REPLI_BY_LEADER) {
         s->shared.successor = i->leader;
         s->shared.successor_seen_ns = now_ns;
     } else {
-        s->shared.rivalry_until_ns = now_ns + RIVALRY_NS;
+        s->shared.contended_until_ns = now_ns + CONTENTION_NS;
     }
 
     s->shared.is_broken = true;

@@ -44,10 +44,10 @@ struct repli_standing {
     uint64_t began_ns, lease_until_ns; /* the start of the latest round, and the end of the lease */
     uint64_t round_ns;                 /* the duration of the latest round that has succeeded */
     uint64_t ballot;                   /* of the next write */
-    struct base_uuid messenger;        /* the one peer that completed the latest write, or zeros */
+    struct base_uuid fastest_peer;     /* the one peer that completed the latest write, or zeros */
     int64_t newest_us;                 /* no timestamp in the partition exceeds this */
-    uint64_t rivalry_until_ns;         /* another proposer is likely to come back until then */
-    uint64_t courtesy_until_ns;        /* it should be left to finish until then */
+    uint64_t contended_until_ns;       /* another proposer is likely to come back until then */
+    uint64_t backoff_until_ns;         /* it should be left to finish until then */
     uint64_t full_until_ns;            /* full disks are likely to refuse writes until then */
     /* The member that seems to have had the ballot since this one, or zeros, and when there was
      * last a sign of that. These only route requests, and the owner may update them. */

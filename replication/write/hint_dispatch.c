@@ -59,8 +59,8 @@ struct repli_hint_pass {
     struct model_read cmd;
     struct model_range range;
     uint8_t lo[REPLI_HINT_CKEY_LEN], hi[REPLI_HINT_CKEY_LEN];
-    /* host->arrivals (the number of hints ever stored) at the start of the pass */
-    uint64_t arrivals;
+    /* host->generation (the number of hints ever stored) at the start of the pass */
+    uint64_t generation;
     /* No hint write was in flight when the pass began, so the pass covers all hints stored until
      * then. */
     bool all;
@@ -177,7 +177,8 @@ void repli_hint_dispatch_all(struct repl *repl)
 static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
 {
     struct repli_hint_host *host = pass->host;
-    bool is_complete = !pass->failed && !pass->more, nothing_new = host->arrivals == pass->arrivals;
+    bool is_complete = !pass->failed && !pass->more,
+         nothing_new = host->generation == pass->generation;
 
     /* Any hints that are still counted after a complete pass have expired. */
     if (is_complete && pass->all && nothing_new && host->count > 0) {
@@ -624,7 +625,7 @@ void repli_hint_dispatch(struct repl *repl, struct repli_hint_host *host)
     hints->passes++;
     host->pass = pass;
     pass->host = host;
-    pass->arrivals = host->arrivals;
+    pass->generation = host->generation;
     pass->done_upto_us = pass->deleted_upto_us = INT64_MIN;
     pass->message_bytes = MESSAGE_BYTES_MIN;
     pass->timer.fired = pass_resume;

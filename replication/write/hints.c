@@ -201,7 +201,7 @@ static void finish_put(struct repl_store_op *op)
 
     if (rc == BASE_OK) {
         repl->stats.hints_created++;
-        host->arrivals++;
+        host->generation++;
         add_to_host_totals(
             repl, host,
             &(struct host_total){host->host_id, 1, put->size, put->expiry_s, put->created_us});

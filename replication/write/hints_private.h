@@ -24,7 +24,7 @@ struct repli_hint_host {
     uint8_t pkey_storage[REPLI_INTERNAL_PKEY_MAX];
     struct base_slice pkey;
     uint64_t bytes, count; /* stored hints; may include some that have expired */
-    uint64_t arrivals;     /* incremented for each hint stored */
+    uint64_t generation;   /* incremented for each hint stored */
     int64_t expiry_s;      /* lower bound of its hints' expiry times */
     int64_t oldest_us;     /* lower bound of their creation times, if `count` is not 0 */
     STAILQ_HEAD(, repli_hint_put) puts; /* writes in flight, ascending by key */

@@ -46,7 +46,7 @@
  *   fails: -DNO_CONFIRMATION -DRIVAL -DREAD -DROUNDS=1
  *   fails: -DNO_WAIT_FOR_WRITE -DREAD
  *   fails: -DNO_OWN_VOTE -DAWAIT
- *   fails: -DNO_MESSENGER_VOTE -DAWAIT
+ *   fails: -DNO_FORWARDER_VOTE -DAWAIT
  */
 #ifndef ROUNDS
 #define ROUNDS 2
@@ -422,7 +422,7 @@ active proctype waiter() {
 
     /* release_early_replies() */
     d_step {
-#ifndef NO_MESSENGER_VOTE
+#ifndef NO_FORWARDER_VOTE
         chained == sent[early_round].ballot;
 #endif
         assert(INCLUDES(sent[early_round].base | sent[early_round].own, await_floor));

@@ -103,7 +103,7 @@ int pagesi_get_server_time(struct pagesi_head *head, uint64_t *now_ms, struct ba
 
 static void *get_register(struct pagesi_head *head, enum model_db_slot slot)
 {
-    void *const registers[MODEL_DB_SLOT_LOG] = {&head->state, &head->arrivals, &head->history};
+    void *const registers[MODEL_DB_SLOT_LOG] = {&head->state, &head->waitlist, &head->history};
     return registers[slot];
 }
 
@@ -129,7 +129,7 @@ static void receive_row(void *ctx, unsigned slot, struct base_slice data)
 static int check_response(const struct pagesi_head *head, const struct response *response)
 {
     const struct model_db_state *state = &response->found.state;
-    const struct model_db_arrivals *arrivals = &response->found.arrivals;
+    const struct model_db_waitlist *waitlist = &response->found.waitlist;
     BASE_TRY(response->rc);
 
     if (state->version < head->state.version || state->tip.sequence < head->state.tip.sequence ||
@@ -142,7 +142,7 @@ static int check_response(const struct pagesi_head *head, const struct response 
         return BASE_E_CORRUPT;
 
     if (response->read->register_count == MODEL_DB_SLOT_LOG &&
-        (!model_db_queues_agree(state, arrivals) ||
+        (!model_db_queues_agree(state, waitlist) ||
          response->found.history.horizon > state->tip.base.sequence ||
          response->found.history.purged > state->tip.base.sequence ||
          response->found.history.sweep_to > state->tip.base.record.chunk))
@@ -172,7 +172,7 @@ static void adopt_response(struct pagesi_head *head, const struct response *resp
     head->state = response->found.state;
     head->is_complete = response->read->register_count == MODEL_DB_SLOT_LOG;
     if (head->is_complete) {
-        head->arrivals = response->found.arrivals;
+        head->waitlist = response->found.waitlist;
         head->history = response->found.history;
     }
 }
@@ -259,7 +259,7 @@ int pagesi_read_registers(struct pagesi_head *head, struct base_err *err)
 int pagesi_swap(struct pagesi_head *head, enum model_db_slot slot, void *value,
                 struct base_slice commit, struct base_err *err)
 {
-    static const size_t sizes[MODEL_DB_SLOT_LOG] = {sizeof head->state, sizeof head->arrivals,
+    static const size_t sizes[MODEL_DB_SLOT_LOG] = {sizeof head->state, sizeof head->waitlist,
                                                     sizeof head->history};
     BASE_SCOPED(uint8_t, expected, MODEL_DB_REGISTER_BYTES_MAX, err);
     BASE_SCOPED(uint8_t, data, MODEL_DB_REGISTER_BYTES_MAX, err);

@@ -1,7 +1,7 @@
-/* Waiting for the turn without a leader: the writer arrives in a register, and polls the head.
+/* Waiting for the turn without a leader: the writer joins the waitlist, and polls the head.
  *
- * Arrivals share one Paxos instance with commits and renewals. In Apache Cassandra, concurrent
- * swaps preempt each other, and among many hardly any succeeds. Writers whose arrivals fail
+ * The waitlist shares one Paxos instance with commits and renewals. In Apache Cassandra, concurrent
+ * swaps preempt each other, and among many hardly any succeeds. Writers that fail to join it
  * back off, and adjust their delays until they arrive a little faster than they commit. */
 #include "base/scoped.h"
 #include "features/pages/protocol/protocol_private.h"
@@ -38,7 +38,7 @@ static void set_backoff(struct pages_connection *db, uint64_t window_ns, uint64_
 {
     const struct pagesi_head *head = &db->head;
     db->turn.backoff = (struct pagesi_backoff){window_ns, due_ns, head->read_ns,
-                                               head->arrivals.version, head->state.tip.sequence};
+                                               head->waitlist.version, head->state.tip.sequence};
 }
 
 static void draw_backoff(struct pages_connection *db, uint64_t from_ns, uint64_t window_ns)
@@ -53,14 +53,14 @@ static bool is_backing_off(const struct pages_connection *db)
 }
 
 /* Scales the rest of the delay by the load of the head, and returns the time of the next poll. All
- * writers see the same load, so this keeps their order and changes the rate of their arrivals. */
+ * writers see the same load, so this keeps their order and changes the rate at which they join. */
 static uint64_t review_backoff(struct pages_connection *db)
 {
     const struct pagesi_head *head = &db->head;
     const struct pagesi_backoff *backoff = &db->turn.backoff;
     const uint64_t period_ns =
         pagesi_min(100 * PAGESI_MS + 24 * head->latency_ns, PAGESI_SUSPICION_NS * 3 / 4);
-    const uint64_t arrivals = head->arrivals.version - backoff->arrivals;
+    const uint64_t joined = head->waitlist.version - backoff->joined;
     const uint64_t commits = head->state.tip.sequence - backoff->sequence;
     const uint64_t stalled_ns = pagesi_count_writers(head) ? db->turn.stalled_ns : 0;
 
@@ -74,14 +74,14 @@ static uint64_t review_backoff(struct pages_connection *db)
         return backoff->due_ns;
 
     /* It takes a longer sample to compare two rates than to see that one is zero. */
-    if (head->read_ns - backoff->checked_ns >= (arrivals && !is_starved ? 3 : 1) * period_ns) {
+    if (head->read_ns - backoff->checked_ns >= (joined && !is_starved ? 3 : 1) * period_ns) {
         uint64_t left_ns = backoff->due_ns - head->read_ns;
-        if (is_starved || arrivals > commits + commits / 4 + 1)
+        if (is_starved || joined > commits + commits / 4 + 1)
             left_ns = pagesi_max(left_ns, pagesi_min(2 * left_ns, backoff->window_ns));
-        else if (arrivals == 0)
+        else if (joined == 0)
             left_ns /= pagesi_count_writers(head) ? 2 : 4;
-        else if (arrivals <= commits + commits / 8)
-            left_ns -= 4 * left_ns / (arrivals + 4);
+        else if (joined <= commits + commits / 8)
+            left_ns -= 4 * left_ns / (joined + 4);
         set_backoff(db, backoff->window_ns, head->read_ns + left_ns);
     }
     return pagesi_min(backoff->due_ns, head->read_ns + period_ns);
@@ -208,18 +208,18 @@ bool pagesi_can_arrive(const struct pages_connection *db)
            !is_backing_off(db);
 }
 
-/* Appends the ticket to the arrivals that have not been admitted. If the queue was empty, success
+/* Appends the ticket to the waitlist, behind those not admitted. If the queue was empty, success
  * proves that there has been no writer since the head was read. */
 static int arrive(struct pages_connection *db, struct base_err *err)
 {
     const struct pagesi_head *head = &db->head;
-    BASE_SCOPED(struct model_db_arrivals, next, 1, err);
+    BASE_SCOPED(struct model_db_waitlist, next, 1, err);
     memset(next, 0, sizeof *next);
 
     for (size_t i = head->state.queue.count; i < pagesi_count_writers(head); i++)
         next->queue.tickets[next->queue.count++] = *pagesi_get_writer(head, i);
     next->queue.tickets[next->queue.count++] = db->head.ticket;
-    return change_queue(db, MODEL_DB_SLOT_ARRIVALS, next, err);
+    return change_queue(db, MODEL_DB_SLOT_WAITLIST, next, err);
 }
 
 int pagesi_begin_polling(struct pages_connection *db, bool needs_read, struct base_err *err)

@@ -40,7 +40,7 @@ struct pagesi_head {
     bool retries;      /* it sleeps and repeats failed requests; a background task does not */
     bool is_impatient; /* it soon stops repeating a request that is refused as UNAVAILABLE */
     bool is_replaced;  /* it has found a different history */
-    bool is_complete;  /* the latest read included `arrivals` and `history` */
+    bool is_complete;  /* the latest read included `waitlist` and `history` */
     /* It accepts registers that disagree, and ignores the horizon. */
     bool is_salvaging;
     uint64_t read_ns; /* when that read began */
@@ -48,7 +48,7 @@ struct pagesi_head {
     uint64_t latency_ns;
     uint64_t new_id; /* if not 0, the database's ID from this connection's next commit on */
     struct model_db_state state;
-    struct model_db_arrivals arrivals;
+    struct model_db_waitlist waitlist;
     struct model_db_history history;
 
     /* For requests to the leader. */
@@ -169,7 +169,7 @@ struct pagesi_turn {
 
     /* What the polls have shown of the holder. */
     uint64_t progress, watched_ns, stalled_ns;
-    uint64_t swap_count; /* the sum of the versions of the state and the arrivals */
+    uint64_t swap_count; /* the sum of the versions of the state and the waitlist */
     unsigned reprieves;  /* how often contention has excused its present silence */
     bool has_probed;     /* a probe during that silence has found no contention */
     bool has_seen_progress;
@@ -178,7 +178,7 @@ struct pagesi_turn {
     struct pagesi_backoff {
         uint64_t window_ns, due_ns; /* the delay was drawn from the window */
         /* When the writer last estimated the load, and the head's counters at that time. */
-        uint64_t checked_ns, arrivals, sequence;
+        uint64_t checked_ns, joined, sequence;
     } backoff;
 };
 
@@ -382,7 +382,7 @@ size_t pagesi_count_writers(const struct pagesi_head *head);
 const struct model_db_ticket *pagesi_get_writer(const struct pagesi_head *head, size_t position);
 /* Returns the position of a ticket, which is 0 for the holder, or -1 if it is not in the queue. */
 int pagesi_find_ticket(const struct pagesi_head *head, struct model_db_ticket ticket);
-/* Sets *next to the head's state with all arrivals admitted, and without the tickets that the
+/* Sets *next to the head's state with the waitlist admitted, and without the tickets that the
  * connection of `ticket` had before it. */
 void pagesi_draft_state(const struct pagesi_head *head, struct model_db_ticket ticket,
                         struct model_db_state *next);

@@ -279,7 +279,7 @@ static int cut_off(struct pagesi_head *head, const struct pagesi_head *examined,
         .database_id = head->state.database_id ? head->state.database_id : PAGESI_LOST_ID,
         .tip = tip,
         .last_chunk = pagesi_max(head->state.last_chunk, examined->state.last_chunk),
-        .admitted = head->arrivals.version};
+        .admitted = head->waitlist.version};
     struct model_db_history history = {.retention_s = head->history.retention_s,
                                        .horizon = tip.sequence};
     BASE_TRY(pagesi_swap(head, MODEL_DB_SLOT_STATE, &state, BASE_SLICE_LIT(""), err));

@@ -18,12 +18,12 @@
 
 size_t pagesi_count_writers(const struct pagesi_head *head)
 {
-    return head->state.queue.count + (head->arrivals.version - head->state.admitted);
+    return head->state.queue.count + (head->waitlist.version - head->state.admitted);
 }
 
 const struct model_db_ticket *pagesi_get_writer(const struct pagesi_head *head, size_t position)
 {
-    const struct model_db_queue *admitted = &head->state.queue, *arrived = &head->arrivals.queue;
+    const struct model_db_queue *admitted = &head->state.queue, *arrived = &head->waitlist.queue;
     BASE_ASSERT(head->is_complete && position < pagesi_count_writers(head));
     if (position < admitted->count)
         return &admitted->tickets[position];
@@ -42,7 +42,7 @@ void pagesi_draft_state(const struct pagesi_head *head, struct model_db_ticket t
                         struct model_db_state *next)
 {
     BASE_ASSERT(head->is_complete);
-    model_db_draft_state(&head->state, &head->arrivals, ticket, next);
+    model_db_draft_state(&head->state, &head->waitlist, ticket, next);
     if (!next->database_id)
         next->database_id = base_random_u64(head->config->host->random) | 1;
 }

@@ -27,7 +27,7 @@ void pagesi_watch_holder(struct pages_connection *db)
                               head->state.renewed_ms};
     const uint64_t progress = base_checksum(signs, sizeof signs);
     const uint64_t gap_ns = head->read_ns - turn->watched_ns;
-    const uint64_t swap_count = head->state.version + head->arrivals.version;
+    const uint64_t swap_count = head->state.version + head->waitlist.version;
 
     if (progress == turn->progress) {
         const uint64_t occupied_ns = (swap_count - turn->swap_count) * 4 * head->latency_ns;

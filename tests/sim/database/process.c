@@ -199,7 +199,7 @@ static int swap(struct pages_store *store, const struct pages_swap *request, str
     BASE_TRY(receive(store, target->ops->swap(target, request, err), err));
 
     connection->process->cluster->plain_commits += request->log_data.len > 0;
-    if (request->slot == MODEL_DB_SLOT_ARRIVALS) {
+    if (request->slot == MODEL_DB_SLOT_WAITLIST) {
         connection->arrival_start_ns = start_ns;
         connection->arrival_end_ns = connection->process->w->now_ns;
     }

@@ -75,7 +75,7 @@ struct dbs_connection {
     struct dbs_port port;
     struct dbs_task tasks[PAGES_TASK_COUNT];
     bool is_closing;
-    /* The start and the end of the last acknowledged write of the arrivals register. */
+    /* The start and the end of the last acknowledged write of the waitlist register. */
     uint64_t arrival_start_ns, arrival_end_ns;
 };
 

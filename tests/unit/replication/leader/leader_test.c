@@ -33,7 +33,7 @@ struct call {
     uint64_t sent_ns, done_ns;
     struct model_db_reply reply;
     struct model_db_state state;
-    struct model_db_arrivals arrivals;
+    struct model_db_waitlist waitlist;
     bool is_done;
 };
 
@@ -52,9 +52,9 @@ static void on_done(struct repl_leader_call *call)
     memcpy(&c->reply, data.data, data.len);
 
     for (uint64_t slot; base_get_varint(&in, &slot) && base_get_bytes(&in, &data);)
-        if (slot <= MODEL_DB_SLOT_ARRIVALS)
+        if (slot <= MODEL_DB_SLOT_WAITLIST)
             ck_assert(
-                !model_db_register_decode(slot, data, slot ? (void *)&c->arrivals : &c->state));
+                !model_db_register_decode(slot, data, slot ? (void *)&c->waitlist : &c->state));
     if (c->state.version > state.version)
         state = c->state;
 }
@@ -452,12 +452,12 @@ TEST(a_late_request_does_not_restore_a_turn_that_was_ended)
     tear_down();
 }
 
-/* A client of plain CQL that has seen no writer takes the turn by replacing the arrivals. */
-TEST(the_first_writer_changes_the_arrivals)
+/* A client of plain CQL that has seen no writer takes the turn by replacing the waitlist. */
+TEST(the_first_writer_changes_the_waitlist)
 {
     set_up(3);
     const struct call *wait = succeed(begin(LEADER, make_await(1)));
-    ck_assert_uint_eq(wait->arrivals.version, 1);
+    ck_assert_uint_eq(wait->waitlist.version, 1);
     ck_assert_uint_eq(wait->state.admitted, 1);
     tear_down();
 }
