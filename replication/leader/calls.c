@@ -43,22 +43,24 @@ const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct
 
 struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid head_id)
 {
-    struct repli_leader *k = LIST_FIRST(&repl->leaders->all);
-    while (k && !base_uuid_equal(k->table_id, head_id))
-        k = LIST_NEXT(k, link);
-    return k;
+    struct repli_leader *leader = LIST_FIRST(&repl->leaders->all);
+    while (leader && !base_uuid_equal(leader->table_id, head_id))
+        leader = LIST_NEXT(leader, link);
+    return leader;
 }
 
-int repli_leader_find_distant_home(struct repli_leader *k, const struct repli_leader_request *r)
+int repli_leader_find_distant_home(struct repli_leader *leader,
+                                   const struct repli_leader_request *r)
 {
-    const struct ring_set *replicas = repli_leader_get_replicas(k->repl, k->table);
+    const struct ring_set *replicas = repli_leader_get_replicas(leader->repl, leader->table);
     if (!replicas || !r->home || r->home > replicas->count)
         return -1;
 
     const int member = replicas->members[r->home - 1];
-    const struct base_uuid host_id = k->repl->ring->members[member].host_id;
-    return repli_standing_is_distant(k->repl, host_id) && repl_is_alive(k->repl, host_id) ? member
-                                                                                          : -1;
+    const struct base_uuid host_id = leader->repl->ring->members[member].host_id;
+    return repli_standing_is_distant(leader->repl, host_id) && repl_is_alive(leader->repl, host_id)
+               ? member
+               : -1;
 }
 
 int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id)
@@ -68,16 +70,18 @@ int repl_leader_count_waiters(struct repl *repl, struct base_uuid head_id)
     if (!replicas || !ring_set_has(replicas, repli_self_index(repl)))
         return -1;
 
-    const struct repli_leader *k = repli_leader_get(repl, head_id);
-    return k && k->standing->phase != REPLI_STANDING_NONE ? (int)repli_leader_count_waiters(k) : 0;
+    const struct repli_leader *leader = repli_leader_get(repl, head_id);
+    return leader && leader->standing->phase != REPLI_STANDING_NONE
+               ? (int)repli_leader_count_waiters(leader)
+               : 0;
 }
 
 void repl_on_disconnect(struct repl *repl, uintptr_t connection)
 {
-    struct repli_leader *k = repl->closing ? NULL : LIST_FIRST(&repl->leaders->all);
-    for (; k; k = LIST_NEXT(k, link)) {
-        if (k->idle_holder == REPLI_HOLDER_CONNECTED && k->idle_connection == connection)
-            k->idle_holder = REPLI_HOLDER_DISCONNECTED;
+    struct repli_leader *leader = repl->closing ? NULL : LIST_FIRST(&repl->leaders->all);
+    for (; leader; leader = LIST_NEXT(leader, link)) {
+        if (leader->idle_holder == REPLI_HOLDER_CONNECTED && leader->idle_connection == connection)
+            leader->idle_holder = REPLI_HOLDER_DISCONNECTED;
     }
 }
 
@@ -187,9 +191,9 @@ static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
     if (rc != BASE_OK && rc != BASE_E_CONDITION && r->body.commit.len)
         repl->leaders->direct_until_ns = repli_now(repl) + DIRECT_NS;
 
-    struct repli_leader *k = repli_leader_get(repl, r->call->table_id);
-    if (k && rc == BASE_OK && base_uuid_equal(k->standing->successor, rpc->to))
-        k->standing->successor_seen_ns = repli_uptime(repl);
+    struct repli_leader *leader = repli_leader_get(repl, r->call->table_id);
+    if (leader && rc == BASE_OK && base_uuid_equal(leader->standing->successor, rpc->to))
+        leader->standing->successor_seen_ns = repli_uptime(repl);
 
     struct base_reader in = base_reader(rc == BASE_OK ? reply->body : text);
     if (rc == BASE_OK && !base_get_u64le(&in, &r->ballot))
@@ -247,20 +251,21 @@ static void restart_request(struct repl *repl, struct repli_timer *timer)
 static void on_probed(struct repl *repl, struct repli_call *probe, int rc,
                       const struct base_message *reply)
 {
-    struct repli_leader *k = BASE_CONTAINER(probe, struct repli_leader, probe);
+    struct repli_leader *leader = BASE_CONTAINER(probe, struct repli_leader, probe);
     const int member = ring_member_find(repl->ring, probe->to);
-    k->next_probe_ns = repli_uptime(repl) + PROBE_INTERVAL_NS;
+    leader->next_probe_ns = repli_uptime(repl) + PROBE_INTERVAL_NS;
     if (reply || member < 0 || repl->closing)
         return;
 
-    REPLI_LEADER_LOG(k, BASE_LOG_INFO, "cannot reach the leader %.*s: %s",
+    REPLI_LEADER_LOG(leader, BASE_LOG_INFO, "cannot reach the leader %.*s: %s",
                      BASE_SLICE_ARG(repl->ring->members[member].address), base_err_describe(rc));
-    k->unreachable = probe->to;
-    k->unreachable_until_ns = repli_uptime(repl) + UNREACHABLE_NS;
+    leader->unreachable = probe->to;
+    leader->unreachable_until_ns = repli_uptime(repl) + UNREACHABLE_NS;
 
     struct repli_leader_request *r;
     TAILQ_FOREACH (r, &repl->leaders->routed, link) {
-        if (r->timer.fired != drop_early_reply && base_uuid_equal(r->call->table_id, k->table_id) &&
+        if (r->timer.fired != drop_early_reply &&
+            base_uuid_equal(r->call->table_id, leader->table_id) &&
             base_uuid_equal(r->rpc.to, probe->to)) {
             r->is_in_doubt = r->body.kind == MODEL_DB_SWAP;
             repli_call_cancel(repl, &r->rpc);
@@ -271,18 +276,19 @@ static void on_probed(struct repl *repl, struct repli_call *probe, int rc,
 
 /* The probe is an empty request, which is refused at once. The timeout of a real one proves
  * nothing, because its client chooses it and a leader may hold it. */
-void repli_leader_probe(struct repli_leader *k, size_t member)
+void repli_leader_probe(struct repli_leader *leader, size_t member)
 {
-    if (k->now_ns < k->next_probe_ns)
+    if (leader->now_ns < leader->next_probe_ns)
         return;
 
-    k->next_probe_ns = UINT64_MAX;
-    k->probe = (struct repli_call){.done = on_probed};
-    const struct repli_peer peer = repli_member_peer(k->repl, member);
-    repli_call_start(k->repl, &k->probe, peer, REPL_LANE_POINT, REPL_VERB_LEADER,
+    leader->next_probe_ns = UINT64_MAX;
+    leader->probe = (struct repli_call){.done = on_probed};
+    const struct repli_peer peer = repli_member_peer(leader->repl, member);
+    repli_call_start(leader->repl, &leader->probe, peer, REPL_LANE_POINT, REPL_VERB_LEADER,
                      (struct base_slice){0},
-                     repli_standing_is_distant(k->repl, peer.host_id) ? DISTANT_PROBE_TIMEOUT_NS
-                                                                      : PROBE_TIMEOUT_NS);
+                     repli_standing_is_distant(leader->repl, peer.host_id)
+                         ? DISTANT_PROBE_TIMEOUT_NS
+                         : PROBE_TIMEOUT_NS);
 }
 
 /* Arrival. */
@@ -338,11 +344,11 @@ static int route(struct repl *repl, struct repli_leader_request *r, struct base_
         r->home = find_home(repl, replicas);
     r->due_ns = r->arrived_ns + (r->body.kind == MODEL_DB_SWAP ? 0 : r->body.wait_ns);
     if (ring_set_has(replicas, repli_self_index(repl))) {
-        struct repli_leader *k = repli_leader_find(repl, head);
-        if (!k)
+        struct repli_leader *leader = repli_leader_find(repl, head);
+        if (!leader)
             return base_err_set(err, BASE_E_BUSY, "this node cannot lead another database");
         detach(repl, r);
-        repli_leader_serve(k, r);
+        repli_leader_serve(leader, r);
         return BASE_OK;
     }
 
@@ -438,9 +444,9 @@ static int open_leaders(struct repl *repl, struct base_err *err)
 
 static void reset_leaders(struct repl *repl)
 {
-    struct repli_leader *k;
-    LIST_FOREACH (k, &repl->leaders->all, link)
-        repli_leader_reset(k);
+    struct repli_leader *leader;
+    LIST_FOREACH (leader, &repl->leaders->all, link)
+        repli_leader_reset(leader);
 }
 
 static void close_leaders(struct repl *repl)

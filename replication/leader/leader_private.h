@@ -133,15 +133,16 @@ struct repli_leaders {
 };
 
 /* Makes the step in progress schedule another one no later than `at_ns`. */
-static inline void repli_leader_wake_at(struct repli_leader *k, uint64_t at_ns)
+static inline void repli_leader_wake_at(struct repli_leader *leader, uint64_t at_ns)
 {
-    k->wake_ns = at_ns < k->wake_ns ? at_ns : k->wake_ns;
+    leader->wake_ns = at_ns < leader->wake_ns ? at_ns : leader->wake_ns;
 }
 
 /* Logs a message about the database, unless it has been dropped. `format` must be a literal. */
-#define REPLI_LEADER_LOG(k, level, format, ...)                                                    \
-    base_log_of(BASE_LOG_OF_replication_paxos, (k)->table ? (k)->repl->ports.log : NULL, level,    \
-                "database %.*s: " format, BASE_SLICE_ARG((k)->table->keyspace), __VA_ARGS__)
+#define REPLI_LEADER_LOG(leader, level, format, ...)                                               \
+    base_log_of(BASE_LOG_OF_replication_paxos, (leader)->table ? (leader)->repl->ports.log : NULL, \
+                level, "database %.*s: " format, BASE_SLICE_ARG((leader)->table->keyspace),        \
+                __VA_ARGS__)
 
 /* calls.c */
 
@@ -152,86 +153,88 @@ const struct ring_set *repli_leader_get_replicas(struct repl *repl, const struct
 /* Returns this node's leader for the head, or NULL. */
 struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid head_id);
 /* Returns the member that r->home names if it is alive and in another data centre, or else -1. */
-int repli_leader_find_distant_home(struct repli_leader *k, const struct repli_leader_request *r);
+int repli_leader_find_distant_home(struct repli_leader *leader,
+                                   const struct repli_leader_request *r);
 /* These take a request away from its leader. The first ends it with a reply or with an error. */
 void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text);
 void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, size_t member);
 /* Checks that the member responds, unless that has just been done. If it does not, the leader gets
  * back the requests that were forwarded there. */
-void repli_leader_probe(struct repli_leader *k, size_t member);
+void repli_leader_probe(struct repli_leader *leader, size_t member);
 
 /* leader.c */
 
 /* Returns this node's leader for the head, which may be new, or NULL if it cannot have one. */
 struct repli_leader *repli_leader_find(struct repl *repl, const struct model_table *head);
 /* Takes a request, and may end it before returning. */
-void repli_leader_serve(struct repli_leader *k, struct repli_leader_request *r);
+void repli_leader_serve(struct repli_leader *leader, struct repli_leader_request *r);
 /* Breaks the ballot after a change of the schema or the ring, or to shut down. */
-void repli_leader_reset(struct repli_leader *k);
-void repli_leader_free(struct repli_leader *k);
+void repli_leader_reset(struct repli_leader *leader);
+void repli_leader_free(struct repli_leader *leader);
 
 /* move.c */
 
 /* Returns true if the leader would move to another data centre after a commit of `r`. */
-bool repli_leader_would_move(struct repli_leader *k, const struct repli_leader_request *r);
+bool repli_leader_would_move(struct repli_leader *leader, const struct repli_leader_request *r);
 /* Records that `r` has committed, and may give up the ballot in favour of its data centre. */
-void repli_leader_note_commit(struct repli_leader *k, const struct repli_leader_request *r);
+void repli_leader_note_commit(struct repli_leader *leader, const struct repli_leader_request *r);
 /* Returns the member that should get the request although it holds no lease, or -1. */
-int repli_leader_find_preferred(struct repli_leader *k, const struct repli_leader_request *r);
+int repli_leader_find_preferred(struct repli_leader *leader, const struct repli_leader_request *r);
 
 /* rows.c */
 
 /* Starts to acquire the ballot and to read the registers. */
-void repli_leader_acquire(struct repli_leader *k);
+void repli_leader_acquire(struct repli_leader *leader);
 /* Takes the rows of the acquisition. Returns false if they are unusable. */
-bool repli_leader_load(struct repli_leader *k, struct base_slice rows);
+bool repli_leader_load(struct repli_leader *leader, struct base_slice rows);
 /* Starts to write a register, and the next row of the log unless `commit` is empty. It also
- * writes the waitlist if k->next has admitted more tickets than that has had. */
-void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct base_slice data,
-                        struct base_slice commit);
+ * writes the waitlist if leader->next has admitted more tickets than that has had. */
+void repli_leader_write(struct repli_leader *leader, enum model_db_slot slot,
+                        struct base_slice data, struct base_slice commit);
 /* Frees the rows from `slot` on, except those that are not durable if `keeps_pending` is set. */
-void repli_leader_drop_rows(struct repli_leader *k, unsigned slot, bool keeps_pending);
+void repli_leader_drop_rows(struct repli_leader *leader, unsigned slot, bool keeps_pending);
 /* Adds the registers to a reply, and unless `after` is 0 the commits from there to `tip`. */
-void repli_leader_put_rows(const struct repli_leader *k, const struct model_db_tip *tip,
+void repli_leader_put_rows(const struct repli_leader *leader, const struct model_db_tip *tip,
                            uint64_t after, struct base_buf *out);
 
 /* queue.c */
 
 /* Records what a new request says of its writer. */
-void repli_leader_note_writer(struct repli_leader *k, const struct repli_leader_request *r);
+void repli_leader_note_writer(struct repli_leader *leader, const struct repli_leader_request *r);
 /* Keeps only those writers waiting whose AWAIT the leader holds. The others may have had their turn
  * while it had no ballot. */
-void repli_leader_confirm_waiters(struct repli_leader *k);
-/* Sets k->next to the state that `r` asks for, or that the queue needs if `r` is NULL. Returns
+void repli_leader_confirm_waiters(struct repli_leader *leader);
+/* Sets leader->next to the state that `r` asks for, or that the queue needs if `r` is NULL. Returns
  * false if the request's state is invalid. */
-bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_request *r);
-/* Replaces k->state by k->next, which has been written for `r`. That may be NULL. */
-void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_request *r);
-bool repli_leader_is_holder(const struct repli_leader *k, const struct model_db_ticket *ticket);
-size_t repli_leader_count_waiters(const struct repli_leader *k);
+bool repli_leader_draft(struct repli_leader *leader, const struct repli_leader_request *r);
+/* Replaces leader->state by leader->next, which has been written for `r`. That may be NULL. */
+void repli_leader_adopt_state(struct repli_leader *leader, const struct repli_leader_request *r);
+bool repli_leader_is_holder(const struct repli_leader *leader,
+                            const struct model_db_ticket *ticket);
+size_t repli_leader_count_waiters(const struct repli_leader *leader);
 /* Returns model_db_reply.position. */
-uint64_t repli_leader_get_position(const struct repli_leader *k,
+uint64_t repli_leader_get_position(const struct repli_leader *leader,
                                    const struct model_db_ticket *ticket);
 /* Adds the row MODEL_DB_SLOT_NAMES to a reply. */
-void repli_leader_put_names(const struct repli_leader *k, struct base_buf *out);
+void repli_leader_put_names(const struct repli_leader *leader, struct base_buf *out);
 
 /* leases.c */
 
 /* Sets the length of the lease for which the next round asks. */
-void repli_leader_choose_lease(struct repli_leader *k);
+void repli_leader_choose_lease(struct repli_leader *leader);
 /* Records what a new request says of its reader's distance. */
-void repli_leader_note_reader(struct repli_leader *k, struct repli_leader_request *r);
+void repli_leader_note_reader(struct repli_leader *leader, struct repli_leader_request *r);
 /* Returns the lease with this ID, or NULL. The pointer is valid until the next of these calls. */
-struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id);
+struct repli_lease *repli_leader_find_lease(struct repli_leader *leader, uint64_t id);
 /* Grants or extends the lease that `r` asks for, if it may. Returns model_db_reply.lease_ns. */
-uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_request *r);
-void repli_leader_end_lease(struct repli_leader *k, uint64_t id);
-void repli_leader_expire_leases(struct repli_leader *k);
+uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_leader_request *r);
+void repli_leader_end_lease(struct repli_leader *leader, uint64_t id);
+void repli_leader_expire_leases(struct repli_leader *leader);
 /* Returns true if a lease has not ended. */
-bool repli_leader_has_readers(const struct repli_leader *k);
+bool repli_leader_has_readers(const struct repli_leader *leader);
 /* Recalls all leases, and grants no new ones for a while. Returns true if none is left. Otherwise,
  * if `blocks` is set, their clients are charged for the time until they end. */
-bool repli_leader_recall(struct repli_leader *k, bool blocks);
+bool repli_leader_recall(struct repli_leader *leader, bool blocks);
 
 #endif

@@ -17,162 +17,166 @@
 #define LEASE_TRIPS 5u
 #define LEASE_SLACK_NS (100 * REPLI_LEADER_MS)
 
-void repli_leader_choose_lease(struct repli_leader *k)
+void repli_leader_choose_lease(struct repli_leader *leader)
 {
-    const uint64_t reach_ns = k->now_ns < k->reach_until_ns ? k->reach_ns : 0;
-    const uint64_t trip_ns = reach_ns > k->standing->round_ns ? reach_ns : k->standing->round_ns;
+    const uint64_t reach_ns = leader->now_ns < leader->reach_until_ns ? leader->reach_ns : 0;
+    const uint64_t trip_ns =
+        reach_ns > leader->standing->round_ns ? reach_ns : leader->standing->round_ns;
     uint64_t ns = LEASE_TRIPS * (trip_ns - trip_ns % REPLI_LEADER_MS) + LEASE_SLACK_NS;
 
-    if (ns <= MODEL_DB_LEASE_NS || !repl_has_feature(k->repl, REPL_FEATURE_FORWARDING))
+    if (ns <= MODEL_DB_LEASE_NS || !repl_has_feature(leader->repl, REPL_FEATURE_FORWARDING))
         ns = MODEL_DB_LEASE_NS;
-    else if (ns > model_db_get_longest_lease_ns(k->repl->has_several_dcs))
-        ns = model_db_get_longest_lease_ns(k->repl->has_several_dcs);
-    k->standing->lease_ns = ns;
+    else if (ns > model_db_get_longest_lease_ns(leader->repl->has_several_dcs))
+        ns = model_db_get_longest_lease_ns(leader->repl->has_several_dcs);
+    leader->standing->lease_ns = ns;
 }
 
-void repli_leader_note_reader(struct repli_leader *k, struct repli_leader_request *r)
+void repli_leader_note_reader(struct repli_leader *leader, struct repli_leader_request *r)
 {
     const uint64_t trip_ns =
         r->body.waited_ns < MODEL_DB_LEASE_NS_MAX ? r->body.waited_ns : MODEL_DB_LEASE_NS_MAX;
     if (r->body.kind > MODEL_DB_WATCH || !r->body.lease ||
-        (k->now_ns < k->reach_until_ns && trip_ns < k->reach_ns / 4 * 3))
+        (leader->now_ns < leader->reach_until_ns && trip_ns < leader->reach_ns / 4 * 3))
         return;
 
-    const uint64_t previous_ns = k->standing->lease_ns;
-    k->reach_ns = trip_ns;
-    k->reach_until_ns = k->now_ns + MODEL_DB_LEASE_NS_MAX;
-    repli_leader_choose_lease(k);
+    const uint64_t previous_ns = leader->standing->lease_ns;
+    leader->reach_ns = trip_ns;
+    leader->reach_until_ns = leader->now_ns + MODEL_DB_LEASE_NS_MAX;
+    repli_leader_choose_lease(leader);
 
     /* The present lease is too short for this reader, so its reply waits for the next round. */
-    r->body.distrusts_clock |= k->standing->lease_ns > 2 * previous_ns;
+    r->body.distrusts_clock |= leader->standing->lease_ns > 2 * previous_ns;
 }
 
-struct repli_lease *repli_leader_find_lease(struct repli_leader *k, uint64_t id)
+struct repli_lease *repli_leader_find_lease(struct repli_leader *leader, uint64_t id)
 {
-    for (size_t i = 0; id && i < k->lease_count; i++)
-        if (k->leases[i].id == id)
-            return &k->leases[i];
+    for (size_t i = 0; id && i < leader->lease_count; i++)
+        if (leader->leases[i].id == id)
+            return &leader->leases[i];
     return NULL;
 }
 
-static struct repli_penalty *get_penalty(struct repli_leader *k, uint64_t client)
+static struct repli_penalty *get_penalty(struct repli_leader *leader, uint64_t client)
 {
-    return &k->penalties[client % BASE_COUNT(k->penalties)];
+    return &leader->penalties[client % BASE_COUNT(leader->penalties)];
 }
 
-static bool has_room(const struct repli_leader *k, uint64_t client)
+static bool has_room(const struct repli_leader *leader, uint64_t client)
 {
     size_t count = 0;
-    for (size_t i = 0; i < k->lease_count; i++)
-        count += k->leases[i].client == client && !k->leases[i].has_ended;
-    return count < REPLI_LEADER_SHARE_MAX && k->lease_count < REPLI_LEADER_CLIENTS_MAX;
+    for (size_t i = 0; i < leader->lease_count; i++)
+        count += leader->leases[i].client == client && !leader->leases[i].has_ended;
+    return count < REPLI_LEADER_SHARE_MAX && leader->lease_count < REPLI_LEADER_CLIENTS_MAX;
 }
 
-bool repli_leader_has_readers(const struct repli_leader *k)
+bool repli_leader_has_readers(const struct repli_leader *leader)
 {
-    for (size_t i = 0; i < k->lease_count; i++)
-        if (!k->leases[i].has_ended)
+    for (size_t i = 0; i < leader->lease_count; i++)
+        if (!leader->leases[i].has_ended)
             return true;
     return false;
 }
 
-uint64_t repli_leader_grant(struct repli_leader *k, const struct repli_leader_request *r)
+uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_leader_request *r)
 {
-    const uint64_t until_ns = k->standing->lease_until_ns, client = r->call->client;
+    const uint64_t until_ns = leader->standing->lease_until_ns, client = r->call->client;
     const bool is_for_holder = r->body.kind == MODEL_DB_SWAP;
-    if (!r->body.lease || k->standing->is_broken || r->call->epoch < repl_epoch(k->repl) ||
-        until_ns <= k->now_ns || k->blocked_ns ||
-        (is_for_holder ? !k->idle_until_ns : k->now_ns < k->quiet_until_ns) ||
-        get_penalty(k, client)->until_ns > k->now_ns + PENALTY_ALLOWED_NS)
+    if (!r->body.lease || leader->standing->is_broken ||
+        r->call->epoch < repl_epoch(leader->repl) || until_ns <= leader->now_ns ||
+        leader->blocked_ns ||
+        (is_for_holder ? !leader->idle_until_ns : leader->now_ns < leader->quiet_until_ns) ||
+        get_penalty(leader, client)->until_ns > leader->now_ns + PENALTY_ALLOWED_NS)
         return 0;
 
     /* A duplicate READ may have renewed the lease for a commit that its holder has not seen. */
-    if (r->body.kind == MODEL_DB_WATCH && r->body.after != k->state.tip.commit_id)
+    if (r->body.kind == MODEL_DB_WATCH && r->body.after != leader->state.tip.commit_id)
         return 0;
 
-    struct repli_lease *lease = repli_leader_find_lease(k, r->body.lease);
+    struct repli_lease *lease = repli_leader_find_lease(leader, r->body.lease);
     if (!lease) {
-        if (r->body.kind == MODEL_DB_WATCH || !has_room(k, client) ||
-            base_array_reserve((void **)&k->leases, &k->lease_capacity, k->lease_count + 1,
-                               sizeof *k->leases) != BASE_OK)
+        if (r->body.kind == MODEL_DB_WATCH || !has_room(leader, client) ||
+            base_array_reserve((void **)&leader->leases, &leader->lease_capacity,
+                               leader->lease_count + 1, sizeof *leader->leases) != BASE_OK)
             return 0;
-        lease = &k->leases[k->lease_count++];
+        lease = &leader->leases[leader->lease_count++];
         *lease = (struct repli_lease){r->body.lease, client, .length_ns = MODEL_DB_LEASE_NS};
     }
     if (lease->is_recalled)
         return 0;
 
-    BASE_ASSERT(k->standing->phase > REPLI_STANDING_ACQUIRING); /* invariant 2 */
+    BASE_ASSERT(leader->standing->phase > REPLI_STANDING_ACQUIRING); /* invariant 2 */
     lease->until_ns = until_ns;
-    if (lease->length_ns < until_ns - k->now_ns)
-        lease->length_ns = until_ns - k->now_ns;
+    if (lease->length_ns < until_ns - leader->now_ns)
+        lease->length_ns = until_ns - leader->now_ns;
     return until_ns - r->arrived_ns;
 }
 
 /* A lease that has ended stays until it expires, so that a late request cannot revive it. Leases
  * that delay the same write cost their client only the longest of these delays. */
-static void end_lease(struct repli_leader *k, struct repli_lease *lease)
+static void end_lease(struct repli_leader *leader, struct repli_lease *lease)
 {
-    struct repli_penalty *penalty = get_penalty(k, lease->client);
-    if (k->blocked_ns && !lease->has_ended) {
-        if (penalty->blocked_ns != k->blocked_ns &&
-            k->now_ns >= k->blocked_ns + lease->length_ns / 2)
-            REPLI_LEADER_LOG(k, BASE_LOG_INFO, "a recalled lease has delayed a write by %u ms",
-                             (unsigned)((k->now_ns - k->blocked_ns) / REPLI_LEADER_MS));
-        if (penalty->blocked_ns != k->blocked_ns)
-            penalty->earlier_ns = penalty->until_ns > k->now_ns ? penalty->until_ns : k->now_ns;
-        penalty->blocked_ns = k->blocked_ns;
+    struct repli_penalty *penalty = get_penalty(leader, lease->client);
+    if (leader->blocked_ns && !lease->has_ended) {
+        if (penalty->blocked_ns != leader->blocked_ns &&
+            leader->now_ns >= leader->blocked_ns + lease->length_ns / 2)
+            REPLI_LEADER_LOG(leader, BASE_LOG_INFO, "a recalled lease has delayed a write by %u ms",
+                             (unsigned)((leader->now_ns - leader->blocked_ns) / REPLI_LEADER_MS));
+        if (penalty->blocked_ns != leader->blocked_ns)
+            penalty->earlier_ns =
+                penalty->until_ns > leader->now_ns ? penalty->until_ns : leader->now_ns;
+        penalty->blocked_ns = leader->blocked_ns;
 
-        const uint64_t end_ns = lease->until_ns < k->now_ns ? lease->until_ns : k->now_ns;
-        const uint64_t delay_ns = (end_ns > k->blocked_ns ? end_ns - k->blocked_ns : 0) *
+        const uint64_t end_ns = lease->until_ns < leader->now_ns ? lease->until_ns : leader->now_ns;
+        const uint64_t delay_ns = (end_ns > leader->blocked_ns ? end_ns - leader->blocked_ns : 0) *
                                   MODEL_DB_LEASE_NS / lease->length_ns;
         penalty->until_ns = penalty->earlier_ns + delay_ns * delay_ns / PENALTY_SCALE_NS;
     }
     lease->is_recalled = lease->has_ended = true;
 }
 
-void repli_leader_end_lease(struct repli_leader *k, uint64_t id)
+void repli_leader_end_lease(struct repli_leader *leader, uint64_t id)
 {
-    struct repli_lease *lease = repli_leader_find_lease(k, id);
+    struct repli_lease *lease = repli_leader_find_lease(leader, id);
     if (lease)
-        end_lease(k, lease);
+        end_lease(leader, lease);
 }
 
-void repli_leader_expire_leases(struct repli_leader *k)
+void repli_leader_expire_leases(struct repli_leader *leader)
 {
-    for (size_t i = k->lease_count; i-- > 0;) {
-        if (k->leases[i].until_ns <= k->now_ns) {
-            end_lease(k, &k->leases[i]);
-            k->leases[i] = k->leases[--k->lease_count];
+    for (size_t i = leader->lease_count; i-- > 0;) {
+        if (leader->leases[i].until_ns <= leader->now_ns) {
+            end_lease(leader, &leader->leases[i]);
+            leader->leases[i] = leader->leases[--leader->lease_count];
         }
     }
 
     /* The write that was waiting may have given up. */
-    if (!repli_leader_has_readers(k))
-        k->blocked_ns = 0;
+    if (!repli_leader_has_readers(leader))
+        leader->blocked_ns = 0;
 }
 
-bool repli_leader_recall(struct repli_leader *k, bool blocks)
+bool repli_leader_recall(struct repli_leader *leader, bool blocks)
 {
     bool is_clear = true;
     size_t count = 0;
-    k->quiet_until_ns = k->now_ns + QUIET_NS;
-    for (struct repli_lease *lease = k->leases; lease < k->leases + k->lease_count; lease++) {
+    leader->quiet_until_ns = leader->now_ns + QUIET_NS;
+    for (struct repli_lease *lease = leader->leases; lease < leader->leases + leader->lease_count;
+         lease++) {
         count += !lease->is_recalled;
         lease->is_recalled = true;
         if (!lease->has_ended) {
             is_clear = false;
-            repli_leader_wake_at(k, lease->until_ns);
+            repli_leader_wake_at(leader, lease->until_ns);
         }
     }
 
-    k->repl->stats.leases_recalled += count;
+    leader->repl->stats.leases_recalled += count;
     if (count)
-        REPLI_LEADER_LOG(k, BASE_LOG_DEBUG, "recalled %zu read leases", count);
+        REPLI_LEADER_LOG(leader, BASE_LOG_DEBUG, "recalled %zu read leases", count);
 
     if (is_clear)
-        k->blocked_ns = 0;
-    else if (blocks && !k->blocked_ns)
-        k->blocked_ns = k->now_ns;
+        leader->blocked_ns = 0;
+    else if (blocks && !leader->blocked_ns)
+        leader->blocked_ns = leader->now_ns;
     return is_clear;
 }

@@ -10,62 +10,63 @@ enum { MOVE_COMMITS = 8 };                    /* in a row, from one other data c
 #define FOLLOWING_NS (5000 * REPLI_LEADER_MS) /* for which readers go to an idle leader */
 
 /* Returns how many commits in a row, including one of `home`, have come from its data centre. */
-static unsigned count_distant_commits(const struct repli_leader *k, int home)
+static unsigned count_distant_commits(const struct repli_leader *leader, int home)
 {
-    const struct ring_member *members = k->repl->ring->members;
+    const struct ring_member *members = leader->repl->ring->members;
     if (home < 0)
         return 0;
 
-    const int previous = ring_member_find(k->repl->ring, k->writers_home);
+    const int previous = ring_member_find(leader->repl->ring, leader->writers_home);
     const bool continues =
         previous >= 0 && base_slice_equal(members[previous].dc, members[home].dc);
-    return continues ? k->distant_commit_count + 1 : 1;
+    return continues ? leader->distant_commit_count + 1 : 1;
 }
 
-bool repli_leader_would_move(struct repli_leader *k, const struct repli_leader_request *r)
+bool repli_leader_would_move(struct repli_leader *leader, const struct repli_leader_request *r)
 {
-    return count_distant_commits(k, repli_leader_find_distant_home(k, r)) >= MOVE_COMMITS;
+    return count_distant_commits(leader, repli_leader_find_distant_home(leader, r)) >= MOVE_COMMITS;
 }
 
-void repli_leader_note_commit(struct repli_leader *k, const struct repli_leader_request *r)
+void repli_leader_note_commit(struct repli_leader *leader, const struct repli_leader_request *r)
 {
-    const int home = repli_leader_find_distant_home(k, r);
-    k->distant_commit_count = count_distant_commits(k, home);
+    const int home = repli_leader_find_distant_home(leader, r);
+    leader->distant_commit_count = count_distant_commits(leader, home);
     if (home >= 0)
-        k->writers_home = k->repl->ring->members[home].host_id;
-    if (k->distant_commit_count < MOVE_COMMITS)
+        leader->writers_home = leader->repl->ring->members[home].host_id;
+    if (leader->distant_commit_count < MOVE_COMMITS)
         return;
 
     /* The successor acquires the ballot for the first request that this node forwards to it. */
-    REPLI_LEADER_LOG(k, BASE_LOG_INFO,
-                     "the leader moves to its writers at %.*s after commit %" PRIu64,
-                     BASE_SLICE_ARG(k->repl->ring->members[home].address), k->state.tip.sequence);
-    k->distant_commit_count = 0;
-    k->has_ceded = true;
-    k->standing->is_broken = true;
-    k->standing->successor = k->writers_home;
-    k->standing->successor_seen_ns = k->now_ns;
+    REPLI_LEADER_LOG(
+        leader, BASE_LOG_INFO, "the leader moves to its writers at %.*s after commit %" PRIu64,
+        BASE_SLICE_ARG(leader->repl->ring->members[home].address), leader->state.tip.sequence);
+    leader->distant_commit_count = 0;
+    leader->has_ceded = true;
+    leader->standing->is_broken = true;
+    leader->standing->successor = leader->writers_home;
+    leader->standing->successor_seen_ns = leader->now_ns;
 }
 
 /* Returns for how long after its last sign the successor gets this request. Readers follow it for
  * longer than writers, so that they do not take the ballot away between two writes. With several
  * data centres, an acquisition is so slow that it is only the last resort of a request. */
-static uint64_t get_following_ns(const struct repli_leader *k, const struct repli_leader_request *r)
+static uint64_t get_following_ns(const struct repli_leader *leader,
+                                 const struct repli_leader_request *r)
 {
-    const struct base_uuid successor = k->standing->successor;
-    if (k->repl->has_several_dcs)
-        return r->hops < REPLI_LEADER_HOPS_MAX && repl_is_alive(k->repl, successor)
+    const struct base_uuid successor = leader->standing->successor;
+    if (leader->repl->has_several_dcs)
+        return r->hops < REPLI_LEADER_HOPS_MAX && repl_is_alive(leader->repl, successor)
                    ? REPLI_STANDING_IDLE_NS
                    : 0;
     return r->body.kind < MODEL_DB_AWAIT ? FOLLOWING_NS : MODEL_DB_LEASE_NS;
 }
 
-int repli_leader_find_preferred(struct repli_leader *k, const struct repli_leader_request *r)
+int repli_leader_find_preferred(struct repli_leader *leader, const struct repli_leader_request *r)
 {
-    const struct repli_standing *standing = k->standing;
-    if (k->now_ns < standing->successor_seen_ns + get_following_ns(k, r))
-        return ring_member_find(k->repl->ring, standing->successor);
+    const struct repli_standing *standing = leader->standing;
+    if (leader->now_ns < standing->successor_seen_ns + get_following_ns(leader, r))
+        return ring_member_find(leader->repl->ring, standing->successor);
 
     /* A database that has been idle gets its next leader where its client is. */
-    return !k->has_led && r->hops == 1 ? repli_leader_find_distant_home(k, r) : -1;
+    return !leader->has_led && r->hops == 1 ? repli_leader_find_distant_home(leader, r) : -1;
 }

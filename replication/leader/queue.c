@@ -13,11 +13,11 @@
 #define ABSENCE_NS (400 * REPLI_LEADER_MS)
 #define RECHECK_NS (10 * REPLI_LEADER_MS) /* of the connection of an idle holder */
 
-static struct repli_writer *find_writer(const struct repli_leader *k, uint64_t connection)
+static struct repli_writer *find_writer(const struct repli_leader *leader, uint64_t connection)
 {
-    for (size_t i = 0; i < k->writer_count; i++)
-        if (k->writers[i].ticket.connection == connection)
-            return &k->writers[i];
+    for (size_t i = 0; i < leader->writer_count; i++)
+        if (leader->writers[i].ticket.connection == connection)
+            return &leader->writers[i];
     return NULL;
 }
 
@@ -29,85 +29,88 @@ static bool has_ticket(const struct model_db_queue *queue, const struct model_db
     return false;
 }
 
-bool repli_leader_is_holder(const struct repli_leader *k, const struct model_db_ticket *ticket)
+bool repli_leader_is_holder(const struct repli_leader *leader, const struct model_db_ticket *ticket)
 {
-    return k->state.queue.count && model_db_is_same_ticket(k->state.queue.tickets, ticket);
+    return leader->state.queue.count &&
+           model_db_is_same_ticket(leader->state.queue.tickets, ticket);
 }
 
-void repli_leader_note_writer(struct repli_leader *k, const struct repli_leader_request *r)
+void repli_leader_note_writer(struct repli_leader *leader, const struct repli_leader_request *r)
 {
     const struct model_db_ticket *ticket = &r->body.ticket;
-    struct repli_writer *old = find_writer(k, ticket->connection);
+    struct repli_writer *old = find_writer(leader, ticket->connection);
     if (r->body.kind < MODEL_DB_AWAIT || !ticket->connection ||
         (old && old->ticket.serial > ticket->serial))
         return;
 
-    const uint64_t waited_ns = r->body.waited_ns < k->now_ns ? r->body.waited_ns : k->now_ns;
-    struct repli_writer writer = {*ticket, .since_ns = k->now_ns - waited_ns};
+    const uint64_t waited_ns =
+        r->body.waited_ns < leader->now_ns ? r->body.waited_ns : leader->now_ns;
+    struct repli_writer writer = {*ticket, .since_ns = leader->now_ns - waited_ns};
     if (old && old->waits && old->ticket.serial == ticket->serial)
         writer = *old;
     writer.waits |= r->body.kind == MODEL_DB_AWAIT;
     writer.expires_ns = r->due_ns + ABSENCE_NS;
-    if (repli_leader_is_holder(k, ticket))
-        k->idle_until_ns = 0;
+    if (repli_leader_is_holder(leader, ticket))
+        leader->idle_until_ns = 0;
 
     if (old)
-        memmove(old, old + 1, (size_t)(k->writers + --k->writer_count - old) * sizeof *old);
-    if (k->writer_count == REPLI_LEADER_CLIENTS_MAX ||
-        base_array_reserve((void **)&k->writers, &k->writer_capacity, k->writer_count + 1,
-                           sizeof writer) != BASE_OK)
+        memmove(old, old + 1,
+                (size_t)(leader->writers + --leader->writer_count - old) * sizeof *old);
+    if (leader->writer_count == REPLI_LEADER_CLIENTS_MAX ||
+        base_array_reserve((void **)&leader->writers, &leader->writer_capacity,
+                           leader->writer_count + 1, sizeof writer) != BASE_OK)
         return;
 
-    size_t at = k->writer_count++;
-    for (; at > 0 && k->writers[at - 1].since_ns > writer.since_ns; at--)
-        k->writers[at] = k->writers[at - 1];
-    k->writers[at] = writer;
+    size_t at = leader->writer_count++;
+    for (; at > 0 && leader->writers[at - 1].since_ns > writer.since_ns; at--)
+        leader->writers[at] = leader->writers[at - 1];
+    leader->writers[at] = writer;
 }
 
-static bool has_request(const struct repli_leader *k, const struct model_db_ticket *ticket)
+static bool has_request(const struct repli_leader *leader, const struct model_db_ticket *ticket)
 {
-    const struct repli_leader_request *r = TAILQ_FIRST(&k->requests);
+    const struct repli_leader_request *r = TAILQ_FIRST(&leader->requests);
     while (r &&
            !(r->body.kind == MODEL_DB_AWAIT && model_db_is_same_ticket(&r->body.ticket, ticket)))
         r = TAILQ_NEXT(r, link);
     return r != NULL;
 }
 
-void repli_leader_confirm_waiters(struct repli_leader *k)
+void repli_leader_confirm_waiters(struct repli_leader *leader)
 {
-    for (struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++)
-        w->waits = w->waits && has_request(k, &w->ticket);
+    for (struct repli_writer *w = leader->writers; w < leader->writers + leader->writer_count; w++)
+        w->waits = w->waits && has_request(leader, &w->ticket);
 }
 
 /* Forgets absent writers, and returns the first that is yet to enter the queue, or NULL. */
-static const struct repli_writer *find_first_waiter(struct repli_leader *k,
+static const struct repli_writer *find_first_waiter(struct repli_leader *leader,
                                                     const struct model_db_queue *queue)
 {
     const struct repli_writer *first = NULL;
     size_t kept = 0;
-    for (size_t i = 0; i < k->writer_count; i++) {
-        struct repli_writer *writer = &k->writers[kept];
-        *writer = k->writers[i];
-        const bool is_successor = has_ticket(&k->state.queue, &writer->ticket) &&
-                                  !repli_leader_is_holder(k, &writer->ticket);
-        if (writer->expires_ns <= k->now_ns && !is_successor)
+    for (size_t i = 0; i < leader->writer_count; i++) {
+        struct repli_writer *writer = &leader->writers[kept];
+        *writer = leader->writers[i];
+        const bool is_successor = has_ticket(&leader->state.queue, &writer->ticket) &&
+                                  !repli_leader_is_holder(leader, &writer->ticket);
+        if (writer->expires_ns <= leader->now_ns && !is_successor)
             continue;
 
         kept++;
-        writer->waits = writer->waits && !has_ticket(&k->state.queue, &writer->ticket);
+        writer->waits = writer->waits && !has_ticket(&leader->state.queue, &writer->ticket);
         if (writer->waits && !first && !has_ticket(queue, &writer->ticket))
             first = writer;
     }
-    k->writer_count = kept;
+    leader->writer_count = kept;
     return first;
 }
 
 /* Returns true if a writer that uses this leader is in the queue, at position `from` or later. */
-static bool has_own_writer(const struct repli_leader *k, const struct model_db_queue *queue,
+static bool has_own_writer(const struct repli_leader *leader, const struct model_db_queue *queue,
                            size_t from)
 {
     for (size_t i = from; i < queue->count; i++)
-        if (find_writer(k, queue->tickets[i].connection))
+        if (find_writer(leader, queue->tickets[i].connection))
             return true;
     return false;
 }
@@ -124,76 +127,81 @@ static bool is_direct(const struct repli_leader_request *r)
     return !r->in || r->call->client == base_get_le64(r->in->message.sender.bytes);
 }
 
-bool repli_leader_draft(struct repli_leader *k, const struct repli_leader_request *r)
+bool repli_leader_draft(struct repli_leader *leader, const struct repli_leader_request *r)
 {
-    struct model_db_state *next = &k->next;
+    struct model_db_state *next = &leader->next;
     struct model_db_queue *queue = &next->queue;
     struct model_db_ticket leaver = r ? r->body.ticket : (struct model_db_ticket){0};
     const bool is_swap = r && r->body.kind == MODEL_DB_SWAP;
-    const bool has_waiters = find_first_waiter(k, &k->state.queue) != NULL;
+    const bool has_waiters = find_first_waiter(leader, &leader->state.queue) != NULL;
 
     /* Silence does not distinguish an exit from a pause in a transaction, but a closed connection
      * does. The waiters evict a holder that stays connected and silent. */
-    if (!r && has_waiters && k->idle_until_ns &&
-        (k->idle_until_ns > k->now_ns || k->idle_holder == REPLI_HOLDER_CONNECTED)) {
-        repli_leader_wake_at(k, k->idle_until_ns > k->now_ns ? k->idle_until_ns
-                                                             : k->now_ns + RECHECK_NS);
-        *next = k->state;
+    if (!r && has_waiters && leader->idle_until_ns &&
+        (leader->idle_until_ns > leader->now_ns || leader->idle_holder == REPLI_HOLDER_CONNECTED)) {
+        repli_leader_wake_at(leader, leader->idle_until_ns > leader->now_ns
+                                         ? leader->idle_until_ns
+                                         : leader->now_ns + RECHECK_NS);
+        *next = leader->state;
         return true;
     }
-    if (!r && has_waiters && k->idle_until_ns) {
-        BASE_ASSERT(k->state.queue.count);
-        leaver = k->state.queue.tickets[0];
+    if (!r && has_waiters && leader->idle_until_ns) {
+        BASE_ASSERT(leader->state.queue.count);
+        leaver = leader->state.queue.tickets[0];
         leaver.serial++;
     }
 
     if (!is_swap)
-        model_db_draft_state(&k->state, &k->waitlist, leaver, next);
+        model_db_draft_state(&leader->state, &leader->waitlist, leaver, next);
     else if (model_db_register_decode(MODEL_DB_SLOT_STATE, r->body.data, next) != BASE_OK ||
-             next->admitted != k->waitlist.version)
+             next->admitted != leader->waitlist.version)
         return false;
 
     /* Only a lone writer may keep its turn, and only if this node would notice its exit and
      * remains the leader. */
     if (asks_to_stay(r) && queue->count &&
-        (k->writer_count > 1 || queue->count > 1 || !is_direct(r) || repli_leader_would_move(k, r)))
+        (leader->writer_count > 1 || queue->count > 1 || !is_direct(r) ||
+         repli_leader_would_move(leader, r)))
         queue->count--;
 
     /* The last place is left to a client that joins the waitlist, unaware of this writer. */
-    const struct repli_writer *first = find_first_waiter(k, queue);
+    const struct repli_writer *first = find_first_waiter(leader, queue);
     const bool adds = first && next->database_id && queue->count + 1 < MODEL_DB_QUEUE_MAX &&
-                      !has_own_writer(k, queue, is_swap && next->renewed_ms);
+                      !has_own_writer(leader, queue, is_swap && next->renewed_ms);
     if (adds)
         queue->tickets[queue->count++] = first->ticket;
 
     /* Admitting tickets is no reason to write, because that would fail the holder's next swap. */
-    const uint64_t writer_count = k->state.queue.count + (k->waitlist.version - k->state.admitted);
+    const uint64_t writer_count =
+        leader->state.queue.count + (leader->waitlist.version - leader->state.admitted);
     if (!is_swap && !adds && queue->count == writer_count)
-        *next = k->state;
-    next->version = k->state.version;
+        *next = leader->state;
+    next->version = leader->state.version;
     return true;
 }
 
-void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_request *r)
+void repli_leader_adopt_state(struct repli_leader *leader, const struct repli_leader_request *r)
 {
-    const struct model_db_state *next = &k->next;
+    const struct model_db_state *next = &leader->next;
     const bool is_new_turn =
-        next->queue.count && (!repli_leader_is_holder(k, next->queue.tickets) ||
-                              next->tip.sequence != k->state.tip.sequence);
-    const bool is_checkpoint = next->tip.base.sequence != k->state.tip.base.sequence;
+        next->queue.count && (!repli_leader_is_holder(leader, next->queue.tickets) ||
+                              next->tip.sequence != leader->state.tip.sequence);
+    const bool is_checkpoint = next->tip.base.sequence != leader->state.tip.base.sequence;
 
     /* Waiters prepare for a checkpoint, and call their busy handlers during a long transaction. */
     struct repli_leader_request *waiting;
-    if (is_checkpoint || (next->renewed_ms && !k->state.renewed_ms))
-        TAILQ_FOREACH (waiting, &k->requests, link)
+    if (is_checkpoint || (next->renewed_ms && !leader->state.renewed_ms))
+        TAILQ_FOREACH (waiting, &leader->requests, link)
             if (waiting->body.kind == MODEL_DB_AWAIT)
                 waiting->due_ns = 0;
 
     struct repli_writer *holder =
-        k->state.queue.count ? find_writer(k, k->state.queue.tickets[0].connection) : NULL;
-    const bool has_used_turn = k->state.renewed_ms || (r && r->body.kind == MODEL_DB_SWAP &&
-                                                       repli_leader_is_holder(k, &r->body.ticket));
-    if (holder && has_used_turn && repli_leader_is_holder(k, &holder->ticket) &&
+        leader->state.queue.count ? find_writer(leader, leader->state.queue.tickets[0].connection)
+                                  : NULL;
+    const bool has_used_turn =
+        leader->state.renewed_ms ||
+        (r && r->body.kind == MODEL_DB_SWAP && repli_leader_is_holder(leader, &r->body.ticket));
+    if (holder && has_used_turn && repli_leader_is_holder(leader, &holder->ticket) &&
         !has_ticket(&next->queue, &holder->ticket)) {
         holder->ticket.serial++; /* so that a late AWAIT does not queue the ticket again */
         holder->waits = false;
@@ -201,35 +209,36 @@ void repli_leader_adopt_state(struct repli_leader *k, const struct repli_leader_
 
     /* A waiter that is not there to hear of its turn may have given up and exited. */
     const struct model_db_ticket *first = next->queue.tickets;
-    const bool is_absent = next->queue.count && !repli_leader_is_holder(k, first) &&
-                           find_writer(k, first->connection) && !has_request(k, first) &&
-                           k->announced_round != k->standing->round_count &&
+    const bool is_absent = next->queue.count && !repli_leader_is_holder(leader, first) &&
+                           find_writer(leader, first->connection) && !has_request(leader, first) &&
+                           leader->announced_round != leader->standing->round_count &&
                            !(r && model_db_is_same_ticket(&r->body.ticket, first));
 
-    BASE_ASSERT(next->version - k->state.version <= 1); /* invariant 4 */
-    k->state = *next;
+    BASE_ASSERT(next->version - leader->state.version <= 1); /* invariant 4 */
+    leader->state = *next;
 
-    const bool is_kept = asks_to_stay(r) && repli_leader_is_holder(k, &r->body.ticket);
-    k->idle_holder = is_kept ? REPLI_HOLDER_CONNECTED : REPLI_HOLDER_UNAWARE;
-    k->idle_connection = is_kept ? r->call->connection : 0;
-    k->idle_until_ns = is_kept     ? k->now_ns + r->body.wait_ns
-                       : is_absent ? k->now_ns + k->standing->lease_ns
-                                   : 0;
+    const bool is_kept = asks_to_stay(r) && repli_leader_is_holder(leader, &r->body.ticket);
+    leader->idle_holder = is_kept ? REPLI_HOLDER_CONNECTED : REPLI_HOLDER_UNAWARE;
+    leader->idle_connection = is_kept ? r->call->connection : 0;
+    leader->idle_until_ns = is_kept     ? leader->now_ns + r->body.wait_ns
+                            : is_absent ? leader->now_ns + leader->standing->lease_ns
+                                        : 0;
     if (is_checkpoint)
-        repli_leader_drop_rows(k, MODEL_DB_SLOT_LOG, true);
+        repli_leader_drop_rows(leader, MODEL_DB_SLOT_LOG, true);
 
     /* The readers give up their leases while the new holder runs its transaction. */
     if (is_new_turn)
-        (void)repli_leader_recall(k, false);
+        (void)repli_leader_recall(leader, false);
     else if (!next->queue.count)
-        k->quiet_until_ns = 0;
+        leader->quiet_until_ns = 0;
 }
 
-uint64_t repli_leader_get_position(const struct repli_leader *k,
+uint64_t repli_leader_get_position(const struct repli_leader *leader,
                                    const struct model_db_ticket *ticket)
 {
-    uint64_t position = k->state.queue.count ? k->state.queue.count : 1;
-    for (const struct repli_writer *w = k->writers; w < k->writers + k->writer_count; w++) {
+    uint64_t position = leader->state.queue.count ? leader->state.queue.count : 1;
+    for (const struct repli_writer *w = leader->writers; w < leader->writers + leader->writer_count;
+         w++) {
         if (w->waits && model_db_is_same_ticket(&w->ticket, ticket))
             return position;
         position += w->waits;
@@ -237,23 +246,24 @@ uint64_t repli_leader_get_position(const struct repli_leader *k,
     return 0;
 }
 
-size_t repli_leader_count_waiters(const struct repli_leader *k)
+size_t repli_leader_count_waiters(const struct repli_leader *leader)
 {
     size_t count = 0;
-    for (size_t i = 0; i < k->writer_count; i++)
-        count += k->writers[i].waits;
+    for (size_t i = 0; i < leader->writer_count; i++)
+        count += leader->writers[i].waits;
     return count;
 }
 
-void repli_leader_put_names(const struct repli_leader *k, struct base_buf *out)
+void repli_leader_put_names(const struct repli_leader *leader, struct base_buf *out)
 {
-    const struct base_slice address = k->repl->ring->members[repli_self_index(k->repl)].address;
+    const struct base_slice address =
+        leader->repl->ring->members[repli_self_index(leader->repl)].address;
     const size_t len = address.len < MODEL_DB_NAME_SIZE ? address.len : MODEL_DB_NAME_SIZE - 1;
 
     base_buf_add_varint(out, MODEL_DB_SLOT_NAMES);
-    base_buf_add_varint(out, repli_leader_count_waiters(k) * MODEL_DB_NAME_SIZE + len);
-    for (size_t i = 0; i < k->writer_count; i++)
-        if (k->writers[i].waits)
-            base_buf_add(out, k->writers[i].ticket.client, MODEL_DB_NAME_SIZE);
+    base_buf_add_varint(out, repli_leader_count_waiters(leader) * MODEL_DB_NAME_SIZE + len);
+    for (size_t i = 0; i < leader->writer_count; i++)
+        if (leader->writers[i].waits)
+            base_buf_add(out, leader->writers[i].ticket.client, MODEL_DB_NAME_SIZE);
     base_buf_add(out, address.data, len);
 }

@@ -11,30 +11,32 @@
 /* Beyond this, it is cheaper to acquire a new ballot than to repeat the rows. */
 #define REPEATED_BYTES_MAX ((size_t)1 << 20)
 
-static int set_row(struct repli_leader *k, size_t slot, struct base_slice data, uint64_t ballot)
+static int set_row(struct repli_leader *leader, size_t slot, struct base_slice data,
+                   uint64_t ballot)
 {
-    struct repli_leader_row *row = &k->rows[slot];
-    k->repl->leaders->row_bytes -= row->data.len;
+    struct repli_leader_row *row = &leader->rows[slot];
+    leader->repl->leaders->row_bytes -= row->data.len;
     base_buf_fini(&row->data);
 
-    *row = (struct repli_leader_row){.ballot = ballot, .ts_us = k->standing->newest_us};
+    *row = (struct repli_leader_row){.ballot = ballot, .ts_us = leader->standing->newest_us};
     base_buf_init(&row->data, SIZE_MAX / 2);
     const int rc = base_buf_put_slice(&row->data, data);
-    k->repl->leaders->row_bytes += row->data.len;
+    leader->repl->leaders->row_bytes += row->data.len;
     return rc;
 }
 
-void repli_leader_drop_rows(struct repli_leader *k, unsigned slot, bool keeps_pending)
+void repli_leader_drop_rows(struct repli_leader *leader, unsigned slot, bool keeps_pending)
 {
-    const uint64_t durable = keeps_pending ? repli_standing_get_durable(k->standing) : UINT64_MAX;
-    for (; slot < BASE_COUNT(k->rows); slot++)
-        if (k->rows[slot].data.len && k->rows[slot].ballot <= durable)
-            (void)set_row(k, slot, (struct base_slice){0}, 0);
+    const uint64_t durable =
+        keeps_pending ? repli_standing_get_durable(leader->standing) : UINT64_MAX;
+    for (; slot < BASE_COUNT(leader->rows); slot++)
+        if (leader->rows[slot].data.len && leader->rows[slot].ballot <= durable)
+            (void)set_row(leader, slot, (struct base_slice){0}, 0);
 }
 
 /* Reading. */
 
-void repli_leader_acquire(struct repli_leader *k)
+void repli_leader_acquire(struct repli_leader *leader)
 {
     static const struct {
         enum model_condition_kind kind;
@@ -50,63 +52,65 @@ void repli_leader_acquire(struct repli_leader *k)
     base_buf_add_varint(&conditions, BASE_COUNT(never));
     for (size_t i = 0; i < BASE_COUNT(never); i++) {
         const struct base_slice ckey =
-            model_db_encode_key(k->table, never[i].slot, MODEL_KEY_AT, &key);
+            model_db_encode_key(leader->table, never[i].slot, MODEL_KEY_AT, &key);
         base_buf_record(&conditions, model_condition_put_row(&conditions, never[i].kind, ckey));
     }
     const int rc = base_buf_end(&conditions);
     BASE_ASSERT(rc == BASE_OK);
 
-    BASE_ASSERT(!repli_leader_has_readers(k)); /* invariant 2 */
-    repli_leader_drop_rows(k, 0, false);
-    repli_standing_acquire(k->repl, k->standing, base_buf_view(&conditions));
+    BASE_ASSERT(!repli_leader_has_readers(leader)); /* invariant 2 */
+    repli_leader_drop_rows(leader, 0, false);
+    repli_standing_acquire(leader->repl, leader->standing, base_buf_view(&conditions));
 }
 
-static bool decode_register(const struct repli_leader *k, enum model_db_slot slot, void *value,
+static bool decode_register(const struct repli_leader *leader, enum model_db_slot slot, void *value,
                             size_t size)
 {
     memset(value, 0, size);
-    return !k->rows[slot].data.len ||
-           model_db_register_decode(slot, base_buf_view(&k->rows[slot].data), value) == BASE_OK;
+    return !leader->rows[slot].data.len ||
+           model_db_register_decode(slot, base_buf_view(&leader->rows[slot].data), value) ==
+               BASE_OK;
 }
 
-bool repli_leader_load(struct repli_leader *k, struct base_slice rows)
+bool repli_leader_load(struct repli_leader *leader, struct base_slice rows)
 {
     struct base_reader in = base_reader(rows);
     struct base_slice ckey, row, data;
     uint64_t count, slot;
-    if (!k->table || !base_get_varint(&in, &count))
+    if (!leader->table || !base_get_varint(&in, &count))
         return false;
 
     while (base_get_bytes(&in, &ckey) && base_get_bytes(&in, &row))
-        if (!model_db_decode_row(k->table, ckey, row, &slot, &data) || slot >= MODEL_DB_SLOT_LOG ||
-            !data.len || data.len > MODEL_DB_REGISTER_BYTES_MAX ||
-            set_row(k, slot, data, 0) != BASE_OK)
+        if (!model_db_decode_row(leader->table, ckey, row, &slot, &data) ||
+            slot >= MODEL_DB_SLOT_LOG || !data.len || data.len > MODEL_DB_REGISTER_BYTES_MAX ||
+            set_row(leader, slot, data, 0) != BASE_OK)
             return false;
 
-    const uint64_t known_version = k->state.version;
+    const uint64_t known_version = leader->state.version;
     const bool is_valid =
-        k->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
-        decode_register(k, MODEL_DB_SLOT_STATE, &k->state, sizeof k->state) &&
-        decode_register(k, MODEL_DB_SLOT_WAITLIST, &k->waitlist, sizeof k->waitlist) &&
-        model_db_queues_agree(&k->state, &k->waitlist);
+        leader->standing->newest_us < (int64_t)MODEL_DB_COUNTER_MAX &&
+        decode_register(leader, MODEL_DB_SLOT_STATE, &leader->state, sizeof leader->state) &&
+        decode_register(leader, MODEL_DB_SLOT_WAITLIST, &leader->waitlist,
+                        sizeof leader->waitlist) &&
+        model_db_queues_agree(&leader->state, &leader->waitlist);
 
     /* Another leader may have reported the turn to its holder without changing the state. */
-    if (!is_valid || k->state.version != known_version || !k->state.queue.count ||
-        k->idle_holder == REPLI_HOLDER_UNAWARE)
-        k->idle_until_ns = 0;
-    repli_leader_confirm_waiters(k);
+    if (!is_valid || leader->state.version != known_version || !leader->state.queue.count ||
+        leader->idle_holder == REPLI_HOLDER_UNAWARE)
+        leader->idle_until_ns = 0;
+    repli_leader_confirm_waiters(leader);
     return is_valid;
 }
 
-void repli_leader_put_rows(const struct repli_leader *k, const struct model_db_tip *tip,
+void repli_leader_put_rows(const struct repli_leader *leader, const struct model_db_tip *tip,
                            uint64_t after, struct base_buf *out)
 {
     for (unsigned slot = 0; slot < MODEL_DB_SLOT_LOG + model_db_count_logged(tip); slot++) {
         const bool is_wanted = slot < MODEL_DB_SLOT_LOG ||
                                (after && tip->base.sequence + (slot - MODEL_DB_SLOT_LOG) >= after);
-        if (is_wanted && k->rows[slot].data.len) {
+        if (is_wanted && leader->rows[slot].data.len) {
             base_buf_add_varint(out, slot);
-            base_buf_add_bytes(out, base_buf_view(&k->rows[slot].data));
+            base_buf_add_bytes(out, base_buf_view(&leader->rows[slot].data));
         }
     }
 }
@@ -114,13 +118,13 @@ void repli_leader_put_rows(const struct repli_leader *k, const struct model_db_t
 /* Writing. */
 
 /* Appends a mutation of all rows that are not durable. */
-static int put_pending_rows(const struct repli_leader *k, struct base_arena *arena,
+static int put_pending_rows(const struct repli_leader *leader, struct base_arena *arena,
                             struct base_buf *out)
 {
-    const uint64_t durable = repli_standing_get_durable(k->standing);
+    const uint64_t durable = repli_standing_get_durable(leader->standing);
     size_t count = 0;
-    for (size_t slot = 0; slot < BASE_COUNT(k->rows); slot++)
-        count += k->rows[slot].ballot > durable;
+    for (size_t slot = 0; slot < BASE_COUNT(leader->rows); slot++)
+        count += leader->rows[slot].ballot > durable;
 
     struct model_mutation_row_part *parts = base_arena_alloc(arena, count * sizeof *parts);
     struct model_db_key *keys = base_arena_alloc(arena, count * sizeof *keys);
@@ -128,7 +132,7 @@ static int put_pending_rows(const struct repli_leader *k, struct base_arena *are
         return BASE_E_NOMEM;
 
     for (size_t slot = 0, i = 0; i < count; slot++) {
-        const struct repli_leader_row *row = &k->rows[slot];
+        const struct repli_leader_row *row = &leader->rows[slot];
         struct model_row_builder builder;
         struct base_buf bytes;
         if (row->ballot <= durable)
@@ -136,57 +140,57 @@ static int put_pending_rows(const struct repli_leader *k, struct base_arena *are
 
         base_buf_init_in_arena(&bytes, arena, SIZE_MAX / 2);
         BASE_TRY(model_row_begin(&builder, &bytes, row->ts_us));
-        BASE_TRY(model_row_put_value(&builder, k->table->columns[MODEL_DB_COLUMN_DATA].id,
+        BASE_TRY(model_row_put_value(&builder, leader->table->columns[MODEL_DB_COLUMN_DATA].id,
                                      base_buf_view(&row->data)));
         model_row_end(&builder);
-        parts[i].ckey = model_db_encode_key(k->table, slot, MODEL_KEY_AT, keys++);
+        parts[i].ckey = model_db_encode_key(leader->table, slot, MODEL_KEY_AT, keys++);
         parts[i++].row = base_buf_view(&bytes);
     }
 
-    return model_mutation_put(out, k->table_id, k->pkey, MODEL_DELETION_NONE,
+    return model_mutation_put(out, leader->table_id, leader->pkey, MODEL_DELETION_NONE,
                               (struct base_slice){0}, NULL, 0, parts, count);
 }
 
-void repli_leader_write(struct repli_leader *k, enum model_db_slot slot, struct base_slice data,
-                        struct base_slice commit)
+void repli_leader_write(struct repli_leader *leader, enum model_db_slot slot,
+                        struct base_slice data, struct base_slice commit)
 {
-    struct repli_standing *standing = k->standing;
-    const int64_t now_us = repli_now_us(k->repl);
+    struct repli_standing *standing = leader->standing;
+    const int64_t now_us = repli_now_us(leader->repl);
     standing->newest_us = now_us > standing->newest_us ? now_us : standing->newest_us + 1;
-    if (k->repl->leaders->row_bytes > CACHED_BYTES_MAX)
-        repli_leader_drop_rows(k, MODEL_DB_SLOT_LOG, true);
+    if (leader->repl->leaders->row_bytes > CACHED_BYTES_MAX)
+        repli_leader_drop_rows(leader, MODEL_DB_SLOT_LOG, true);
 
     struct base_arena arena;
     struct base_buf mutation;
     base_arena_init(&arena);
     base_buf_init(&mutation, REPEATED_BYTES_MAX);
-    int rc = set_row(k, slot, data, standing->ballot);
-    if (rc == BASE_OK && k->next.admitted > k->waitlist.version) {
-        k->waitlist.version = k->next.admitted;
-        k->waitlist.queue.count = 0;
-        data = model_db_register_encode(MODEL_DB_SLOT_WAITLIST, &k->waitlist, k->encoded);
-        rc = set_row(k, MODEL_DB_SLOT_WAITLIST, data, standing->ballot);
+    int rc = set_row(leader, slot, data, standing->ballot);
+    if (rc == BASE_OK && leader->next.admitted > leader->waitlist.version) {
+        leader->waitlist.version = leader->next.admitted;
+        leader->waitlist.queue.count = 0;
+        data = model_db_register_encode(MODEL_DB_SLOT_WAITLIST, &leader->waitlist, leader->encoded);
+        rc = set_row(leader, MODEL_DB_SLOT_WAITLIST, data, standing->ballot);
     }
     if (rc == BASE_OK && commit.len)
-        rc = set_row(k, MODEL_DB_SLOT_LOG + model_db_count_logged(&k->state.tip), commit,
+        rc = set_row(leader, MODEL_DB_SLOT_LOG + model_db_count_logged(&leader->state.tip), commit,
                      standing->ballot);
     if (rc == BASE_OK)
-        rc = put_pending_rows(k, &arena, &mutation);
+        rc = put_pending_rows(leader, &arena, &mutation);
 
     /* The replica that has forwarded the commit has kept it. */
     const struct base_uuid *sender =
-        commit.len && k->writing->in ? &k->writing->in->message.sender : NULL;
-    const bool has_crossed = sender && repli_standing_is_distant(k->repl, *sender);
-    repli_delta_set_base(k->repl, k->table_id, REPLI_BASE_COMMIT,
+        commit.len && leader->writing->in ? &leader->writing->in->message.sender : NULL;
+    const bool has_crossed = sender && repli_standing_is_distant(leader->repl, *sender);
+    repli_delta_set_base(leader->repl, leader->table_id, REPLI_BASE_COMMIT,
                          has_crossed ? commit : (struct base_slice){0},
                          has_crossed ? sender : NULL);
 
     /* After a failure, the request is tried again under the next ballot. */
     if (rc == BASE_OK) {
-        repli_standing_propose(k->repl, standing, base_buf_view(&mutation));
+        repli_standing_propose(leader->repl, standing, base_buf_view(&mutation));
     } else {
-        standing->is_broken = k->needs_step = true;
-        k->writing = NULL;
+        standing->is_broken = leader->needs_step = true;
+        leader->writing = NULL;
     }
     base_buf_fini(&mutation);
     base_arena_fini(&arena);

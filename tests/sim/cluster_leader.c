@@ -7,23 +7,23 @@
 struct cluster_node *cluster_find_leader(struct cluster_world *w)
 {
     for (struct cluster_node *node = w->nodes; node < w->nodes + w->options.nodes; node++) {
-        const struct repli_leader *k =
+        const struct repli_leader *leader =
             cluster_node_is_up(node) ? LIST_FIRST(&node->repl->leaders->all) : NULL;
-        if (k && k->standing->phase > REPLI_STANDING_ACQUIRING)
+        if (leader && leader->standing->phase > REPLI_STANDING_ACQUIRING)
             return node;
     }
     return NULL;
 }
 
-static void spoil_leader(struct repli_leader *k, enum cluster_canary canary)
+static void spoil_leader(struct repli_leader *leader, enum cluster_canary canary)
 {
-    for (size_t i = 0; canary == CLUSTER_CANARY_UNRECALLED && i < k->lease_count; i++)
-        k->leases[i].has_ended = true;
-    for (size_t i = 0; canary == CLUSTER_CANARY_UNREPEATED && i < BASE_COUNT(k->rows); i++)
-        k->rows[i].ballot = 0;
-    if (canary == CLUSTER_CANARY_OUTBID && k->table &&
-        k->standing->phase > REPLI_STANDING_ACQUIRING)
-        k->standing->is_broken = false;
+    for (size_t i = 0; canary == CLUSTER_CANARY_UNRECALLED && i < leader->lease_count; i++)
+        leader->leases[i].has_ended = true;
+    for (size_t i = 0; canary == CLUSTER_CANARY_UNREPEATED && i < BASE_COUNT(leader->rows); i++)
+        leader->rows[i].ballot = 0;
+    if (canary == CLUSTER_CANARY_OUTBID && leader->table &&
+        leader->standing->phase > REPLI_STANDING_ACQUIRING)
+        leader->standing->is_broken = false;
 }
 
 void cluster_spoil_leader(struct cluster_node *node, const struct repl_inbound *in)
@@ -33,9 +33,9 @@ void cluster_spoil_leader(struct cluster_node *node, const struct repl_inbound *
     if (!cluster_is_leader_canary(canary) || node->coordinator_only)
         return;
 
-    struct repli_leader *k;
-    LIST_FOREACH (k, &repl->leaders->all, link)
-        spoil_leader(k, canary);
+    struct repli_leader *leader;
+    LIST_FOREACH (leader, &repl->leaders->all, link)
+        spoil_leader(leader, canary);
     if (canary == CLUSTER_CANARY_LEASE_FORGOTTEN)
         repl->paxos->unknown_leases_until_ns = 0;
 
