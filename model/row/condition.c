@@ -449,8 +449,8 @@ static bool is_referenced(struct base_slice conditions, struct base_slice ckey)
 }
 
 /* Appends the existing rows to which the conditions refer, as the result of a failed LWT. */
-static int put_current_rows(struct base_slice conditions, const struct model_condition_row *rows,
-                            size_t row_count, struct base_buf *out)
+int model_conditions_put_rows(struct base_slice conditions, const struct model_condition_row *rows,
+                              size_t row_count, struct base_buf *out)
 {
     size_t count = 0;
     for (size_t i = 0; i < row_count; i++)
@@ -492,7 +492,7 @@ int model_conditions_evaluate(struct base_slice conditions, const struct model_t
     base_buf_fini(&eval.scratch);
 
     if (rc == BASE_OK && !*hold)
-        rc = base_err_explain(err, put_current_rows(conditions, rows, row_count, current),
+        rc = base_err_explain(err, model_conditions_put_rows(conditions, rows, row_count, current),
                               "return the current values of a failed condition");
     if (rc != BASE_OK) {
         *hold = false;

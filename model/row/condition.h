@@ -104,6 +104,11 @@ struct model_condition_rows {
 BASE_MUST int model_condition_rows_append(struct model_condition_rows *rows,
                                           struct base_arena *arena, struct base_slice ckey,
                                           struct base_slice row);
+/* Appends those of `rows` to which the conditions refer, in the format of `current`, without
+ * evaluating anything. Fails with NOMEM or LIMIT. */
+BASE_MUST int model_conditions_put_rows(struct base_slice conditions,
+                                        const struct model_condition_row *rows, size_t row_count,
+                                        struct base_buf *out);
 /* Evaluates conditions that have passed model_conditions_check() and sets `*hold`. `rows` are the
  * existing rows in ascending order, and may include unrelated ones. If the conditions do not hold,
  * appends the current rows to `current`. Fails with CORRUPT, NOMEM or LIMIT. */

@@ -1,6 +1,5 @@
 /* The leader's copy of the head: the registers, and the commits that it has written. Each write
  * repeats the rows that are not yet durable in the table (repli_standing_propose()). */
-#include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/row.h"
 #include "replication/core/delta.h"
@@ -38,29 +37,14 @@ void repli_leader_drop_rows(struct repli_leader *leader, unsigned slot, bool kee
 
 void repli_leader_acquire(struct repli_leader *leader)
 {
-    static const struct {
-        enum model_condition_kind kind;
-        enum model_db_slot slot;
-    } never[] = {{MODEL_CONDITION_EXISTS, MODEL_DB_SLOT_STATE},
-                 {MODEL_CONDITION_NOT_EXISTS, MODEL_DB_SLOT_STATE},
-                 {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_WAITLIST},
-                 {MODEL_CONDITION_FETCH, MODEL_DB_SLOT_HISTORY}};
-    uint8_t bytes[BASE_COUNT(never) * 2 * sizeof(struct model_db_key)];
-    struct base_buf conditions = base_buf_fixed(bytes, sizeof bytes);
-    struct model_db_key key;
-
-    base_buf_add_varint(&conditions, BASE_COUNT(never));
-    for (size_t i = 0; i < BASE_COUNT(never); i++) {
-        const struct base_slice ckey =
-            model_db_encode_key(leader->table, never[i].slot, MODEL_KEY_AT, &key);
-        base_buf_record(&conditions, model_condition_put_row(&conditions, never[i].kind, ckey));
-    }
-    const int rc = base_buf_end(&conditions);
-    BASE_ASSERT(rc == BASE_OK);
+    struct model_db_key keys[MODEL_DB_SLOT_LOG];
+    struct base_slice ckeys[MODEL_DB_SLOT_LOG];
+    for (unsigned slot = 0; slot < MODEL_DB_SLOT_LOG; slot++)
+        ckeys[slot] = model_db_encode_key(leader->table, slot, MODEL_KEY_AT, &keys[slot]);
 
     BASE_ASSERT(!repli_leader_has_readers(leader)); /* invariant 2 */
     repli_leader_drop_rows(leader, 0, false);
-    repli_standing_acquire(leader->repl, leader->standing, base_buf_view(&conditions));
+    repli_standing_acquire(leader->repl, leader->standing, ckeys, BASE_COUNT(ckeys));
 }
 
 static bool decode_register(const struct repli_leader *leader, enum model_db_slot slot, void *value,

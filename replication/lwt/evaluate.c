@@ -180,14 +180,18 @@ int repli_lwt_evaluate(struct repli_evaluation *evaluation, struct model_source 
 {
     struct rows r = {.evaluation = evaluation, .stats = MODEL_ROW_STATS_INIT};
     struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
-    evaluation->holds = evaluation->is_stored = false;
+    evaluation->holds = evaluation->only_reads;
+    evaluation->is_stored = false;
     base_buf_reset(&evaluation->current);
     base_arena_init(&r.arena);
     evaluation->newest_us = MODEL_TS_NONE;
     int rc = collect_rows(&r, source, &partition, err);
     if (r.stats.ts_max > evaluation->newest_us)
         evaluation->newest_us = r.stats.ts_max;
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && evaluation->only_reads)
+        rc = model_conditions_put_rows(evaluation->conditions, r.live.items, r.live.count,
+                                       &evaluation->current);
+    else if (rc == BASE_OK)
         rc = model_conditions_evaluate(evaluation->conditions, evaluation->table, r.live.items,
                                        r.live.count, &evaluation->holds, &evaluation->current, err);
     if (rc == BASE_OK && !evaluation->holds)

@@ -15,7 +15,8 @@ struct repli_evaluation {
     struct base_slice conditions, mutation; /* already validated */
     const struct model_table *table;
     int64_t now_s;
-    bool holds; /* the conditions are true */
+    bool only_reads; /* the conditions only name the rows for `current`, and `holds` is set */
+    bool holds;      /* the conditions are true */
     /* The conditions are false, but the mutation itself is already stored. The request may then be
      * a duplicate whose own earlier write made its conditions false, so the caller cannot simply
      * report that it was not applied. */

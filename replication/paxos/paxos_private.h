@@ -681,9 +681,10 @@ BASE_MUST int repli_round_raise_timestamps(const struct repli_round *round,
 
 /* Starts a lightweight transaction. Calls write->done once, possibly before returning. */
 void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);
-/* Does the same for a write whose conditions never hold. If the result is CONDITION, a majority has
- * promised a ballot and no value is open. It then sets `ballot` and `newest_us` in *standing, which
- * may otherwise be NULL. */
+/* Does the same, unless `standing` is set. The proposal is then empty: it has no value of its own,
+ * its conditions only name the rows for write->current, and its mutation is only the footprint for
+ * the summaries. On success, a majority has promised a ballot, no value is open, and *standing has
+ * `ballot` and `newest_us`. */
 void repli_proposal_acquire(struct repl *repl, struct repl_write *write, uint64_t deadline_ns,
                             struct repli_standing *standing);
 /* Starts a recovery round that determines the outcome of the partition's last proposal and

@@ -362,7 +362,7 @@ static int hand_over_ballot(struct repli_proposal *p, struct base_err *err)
 
     struct base_reader in = base_reader(raised);
     const bool is_decoded = model_mutation_decode(&in, &m);
-    BASE_ASSERT(is_decoded && !p->holds);
+    BASE_ASSERT(is_decoded && !p->may_be_accepted);
     p->standing->newest_us = m.deletion.ts;
     p->standing->ballot = p->round.ballot;
     return BASE_OK;
@@ -465,10 +465,12 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     struct repli_evaluation evaluation = {.conditions = p->conditions,
                                           .mutation = p->mutation,
                                           .table = p->round.table,
-                                          .now_s = now_s};
+                                          .now_s = now_s,
+                                          .only_reads = p->standing != NULL};
     struct base_reader in = base_reader(p->mutation);
     struct model_mutation m;
-    const bool is_empty = model_mutation_decode(&in, &m) && model_mutation_is_empty(&m);
+    const bool is_empty =
+        p->standing || (model_mutation_decode(&in, &m) && model_mutation_is_empty(&m));
 
     base_buf_init(&evaluation.current, SIZE_MAX / 2);
     int rc = repli_round_merge_rows(&p->round, &p->arena, 0, &options, &source, &err);

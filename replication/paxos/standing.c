@@ -10,6 +10,7 @@
 
 #include "base/consistency.h"
 #include "model/database/messages.h"
+#include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
@@ -91,7 +92,7 @@ static void finish_acquisition(struct repl_write *write)
 {
     struct standing *s = write->ctx;
     struct repl_outcome outcome = {0};
-    if (write->outcome.rc != BASE_E_CONDITION) {
+    if (write->outcome.rc != BASE_OK) {
         fail_phase(s, BASE_E_UNAVAILABLE, write->outcome.err.text);
         return;
     }
@@ -102,23 +103,46 @@ static void finish_acquisition(struct repl_write *write)
         fail_phase(s, BASE_E_UNAVAILABLE, outcome.err.text);
 }
 
-/* The acquisition is a conditional deletion of the partition whose conditions never hold. It thus
- * writes nothing, but learns the timestamp that would supersede all rows. */
+/* Encodes what the PREPARE of an acquisition asks for: the rows with the given clustering keys, and
+ * the newest timestamp in the whole partition.
+ *
+ * PREPARE has no field for the latter, and acceptors of release 0.7.0 must understand it. They do
+ * report the newest timestamp that a mutation would overwrite (REPLI_PREPARE_SUMMARY), so the
+ * request has a deletion of the partition as its footprint. No ACCEPT ever carries that deletion,
+ * because repli_proposal_acquire() proposes no value of its own. */
+static int encode_empty_proposal(struct standing *s, const struct base_slice *ckeys, size_t count,
+                                 struct model_write *out)
+{
+    struct base_buf fetches, footprint;
+    base_buf_init_in_arena(&fetches, &s->arena, SIZE_MAX / 2);
+    base_buf_add_varint(&fetches, count);
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(model_condition_put_row(&fetches, MODEL_CONDITION_FETCH, ckeys[i]));
+
+    const struct model_deletion everything = {repli_now_us(s->repl), repli_now_s(s->repl)};
+    base_buf_init_in_arena(&footprint, &s->arena, SIZE_MAX / 2);
+    BASE_TRY(put_mutation(s, everything, &footprint));
+
+    *out = (struct model_write){.mutations = base_buf_view(&footprint),
+                                .mutation_count = 1,
+                                .condition = base_buf_view(&fetches),
+                                .consistency = BASE_CL_ONE};
+    return base_buf_end(&fetches);
+}
+
+/* The acquisition is an empty proposal: the first phase of Paxos, without a value of its own. */
 void repli_standing_acquire(struct repl *repl, struct repli_standing *shared,
-                            struct base_slice conditions)
+                            const struct base_slice *ckeys, size_t count)
 {
     struct standing *s = get_standing(shared);
-    struct base_buf mutation;
     BASE_ASSERT(shared->phase == REPLI_STANDING_NONE);
     repli_round_close(repl, &s->round);
     base_arena_reset(&s->arena);
-    base_buf_init_in_arena(&mutation, &s->arena, SIZE_MAX / 2);
 
     shared->is_broken = false;
     begin_phase(s, REPLI_STANDING_ACQUIRING);
-    if (base_arena_copy(&s->arena, conditions, &conditions) != BASE_OK ||
-        put_mutation(s, (struct model_deletion){repli_now_us(repl), repli_now_s(repl)},
-                     &mutation) != BASE_OK) {
+    s->acquisition = (struct repl_write){.done = finish_acquisition, .ctx = s};
+    if (encode_empty_proposal(s, ckeys, count, &s->acquisition.spec) != BASE_OK) {
         fail_phase(s, BASE_E_NOMEM, "out of memory");
         return;
     }
@@ -130,12 +154,6 @@ void repli_standing_acquire(struct repl *repl, struct repli_standing *shared,
     if (repli_standing_find_other(repl, s->round.table_id, s->round.pkey) >= 0)
         (void)repli_paxos_pick_ballot(repl, s->instance->promised + HEAD_START_US);
 
-    s->acquisition = (struct repl_write){.spec = {.mutations = base_buf_view(&mutation),
-                                                  .mutation_count = 1,
-                                                  .condition = conditions,
-                                                  .consistency = BASE_CL_ONE},
-                                         .done = finish_acquisition,
-                                         .ctx = s};
     repli_proposal_acquire(repl, &s->acquisition, s->round.deadline_ns, shared);
 }
 

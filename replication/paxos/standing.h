@@ -23,7 +23,7 @@ enum repli_standing_phase {
 /* The owner sets the first four members and reads the others. Times are from repli_uptime(). */
 struct repli_standing {
     /* Reports the end of a phase, possibly before the function that began it has returned. After
-     * an acquisition, `rows` has the rows that its conditions name (model/row/condition.h). A write
+     * an acquisition, `rows` has the rows, as `current` in model/row/condition.h. A write
      * that has failed may still take effect. */
     void (*done)(struct repl *repl, void *ctx, enum repli_standing_phase phase,
                  const struct base_err *result, struct base_slice rows);
@@ -62,10 +62,10 @@ struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid ta
 /* The phase must be NONE, unless the module is closing. Does not release a lease. */
 void repli_standing_free(struct repl *repl, struct repli_standing *s);
 
-/* Obtains a ballot and reads rows, after completing any open value. `conditions` must never hold,
- * and are copied. The phase must be NONE. */
+/* Obtains a ballot and reads the rows with the `count` (at least 1) clustering keys, after completing
+ * any open value. It writes nothing else. The keys are copied. The phase must be NONE. */
 void repli_standing_acquire(struct repl *repl, struct repli_standing *s,
-                            struct base_slice conditions);
+                            const struct base_slice *ckeys, size_t count);
 /* Proposes a mutation, or only confirms the ballot if that is empty. Both renew the lease. The
  * phase must be READY or RENEWING. The acceptors replace their previous value, so the mutation must
  * repeat all rows that were written under a ballot above repli_standing_get_durable(). */
