@@ -3,6 +3,7 @@
  * A node that is no replica of the head sends the request to the replica that the client prefers. A
  * replica serves it, unless its acceptor knows of another leader, to which it then forwards it.
  * That a leader reaches this node does not prove the reverse, so the replica also probes it. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "model/schema/database.h"
@@ -80,15 +81,43 @@ void repl_on_disconnect(struct repl *repl, uintptr_t connection)
 {
     struct repli_leader *leader = repl->closing ? NULL : LIST_FIRST(&repl->leaders->all);
     for (; leader; leader = LIST_NEXT(leader, link)) {
-        if (leader->idle_holder == REPLI_HOLDER_CONNECTED && leader->idle_connection == connection)
-            leader->idle_holder = REPLI_HOLDER_DISCONNECTED;
+        if (leader->holder == REPLI_HOLDER_IDLE && leader->idle_connection == connection)
+            repli_leader_set_holder_state(leader, REPLI_HOLDER_DISCONNECTED);
     }
+}
+
+/* The states of a request. */
+
+#define TO(state) (1u << REPLI_LEADER_REQUEST_##state)
+static const struct repli_state_rule states[] = {
+    [REPLI_LEADER_REQUEST_ROUTING] = {"routing", TO(HELD) | TO(FORWARDED) | TO(DONE)},
+    [REPLI_LEADER_REQUEST_HELD] = {"held", TO(WRITING) | TO(FORWARDED) | TO(DONE)},
+    [REPLI_LEADER_REQUEST_WRITING] = {"writing", TO(DONE)},
+    [REPLI_LEADER_REQUEST_FORWARDED] = {"forwarded", TO(EARLY) | TO(ROUTING) | TO(DONE)},
+    [REPLI_LEADER_REQUEST_EARLY] = {"early", TO(DONE)},
+    [REPLI_LEADER_REQUEST_DONE] = {"done", 0},
+};
+
+/* The log identifies a request by its kind and the time of its arrival. */
+void repli_leader_set_request_state(struct repl *repl, struct repli_leader_request *r,
+                                    enum repli_leader_request_state to)
+{
+    static const char *const kinds[] = {"READ", "WATCH", "LIST", "AWAIT", "LEAVE", "SWAP"};
+    BASE_ASSERT(states[r->state].next & 1u << to);
+
+    REPLI_DATABASE_LOG(repl, r->call->table_id, BASE_LOG_TRACE, "%s %" PRIu64 ": %s -> %s",
+                       r->body.kind < BASE_COUNT(kinds) ? kinds[r->body.kind] : "request",
+                       r->arrived_ns, states[r->state].name, states[to].name);
+    r->state = to;
 }
 
 /* Responses. */
 
-static void detach(struct repl *repl, struct repli_leader_request *r)
+/* Takes the request out of its list, for a state in which it belongs to another or to none. */
+static void detach(struct repl *repl, struct repli_leader_request *r,
+                   enum repli_leader_request_state to)
 {
+    repli_leader_set_request_state(repl, r, to);
     TAILQ_REMOVE(r->leader ? &r->leader->requests : &repl->leaders->routed, r, link);
     r->leader = NULL;
 }
@@ -129,7 +158,12 @@ static void finish_call(struct repl *repl, struct repl_leader_call *call, int rc
 void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text)
 {
-    detach(repl, r);
+    detach(repl, r, REPLI_LEADER_REQUEST_DONE);
+    if (rc != BASE_OK)
+        REPLI_DATABASE_LOG(repl, r->call->table_id, BASE_LOG_TRACE,
+                           "request %" PRIu64 " has failed: %.*s", r->arrived_ns,
+                           BASE_SLICE_ARG(reply_or_text));
+
     repli_release_admission(repl, r->call->request.len + REQUEST_OVERHEAD_BYTES);
     repli_timer_disarm(repl, &r->timer);
     repli_call_cancel(repl, &r->rpc);
@@ -204,6 +238,7 @@ static void on_forwarded(struct repl *repl, struct repli_call *rpc, int rc,
         return;
     }
 
+    repli_leader_set_request_state(repl, r, REPLI_LEADER_REQUEST_EARLY);
     base_buf_init(&r->early_reply, SIZE_MAX / 2);
     repli_timer_start(repl, &r->timer, drop_early_reply, EARLY_REPLY_NS);
     if (base_buf_put_slice(&r->early_reply, rest) == BASE_OK)
@@ -232,7 +267,7 @@ void repli_leader_forward(struct repl *repl, struct repli_leader_request *r, siz
     } else {
         if (r->leader && r->body.commit.len)
             repli_delta_set_base(repl, call->table_id, REPLI_BASE_COMMIT, r->body.commit, NULL);
-        detach(repl, r);
+        detach(repl, r, REPLI_LEADER_REQUEST_FORWARDED);
         TAILQ_INSERT_TAIL(&repl->leaders->routed, r, link);
         r->rpc = (struct repli_call){.done = on_forwarded, .is_held = true};
         repli_call_start(repl, &r->rpc, repli_member_peer(repl, member), REPL_LANE_POINT,
@@ -264,9 +299,10 @@ static void on_probed(struct repl *repl, struct repli_call *probe, int rc,
 
     struct repli_leader_request *r;
     TAILQ_FOREACH (r, &repl->leaders->routed, link) {
-        if (r->timer.fired != drop_early_reply &&
+        if (r->state == REPLI_LEADER_REQUEST_FORWARDED &&
             base_uuid_equal(r->call->table_id, leader->table_id) &&
             base_uuid_equal(r->rpc.to, probe->to)) {
+            repli_leader_set_request_state(repl, r, REPLI_LEADER_REQUEST_ROUTING);
             r->is_in_doubt = r->body.kind == MODEL_DB_SWAP;
             repli_call_cancel(repl, &r->rpc);
             repli_timer_start(repl, &r->timer, restart_request, 0);
@@ -347,7 +383,7 @@ static int route(struct repl *repl, struct repli_leader_request *r, struct base_
         struct repli_leader *leader = repli_leader_find(repl, head);
         if (!leader)
             return base_err_set(err, BASE_E_BUSY, "this node cannot lead another database");
-        detach(repl, r);
+        detach(repl, r, REPLI_LEADER_REQUEST_HELD);
         repli_leader_serve(leader, r);
         return BASE_OK;
     }

@@ -35,6 +35,7 @@ static void refuse_all(struct repli_leader *leader, int rc, const char *text)
             refuse(leader, r, rc, text);
 }
 
+/* Makes the client read or write the head itself (model/database/messages.h). */
 static void decline(struct repli_leader *leader, struct repli_leader_request *r)
 {
     refuse(leader, r, BASE_E_BUSY, "the leader declines the request");
@@ -50,8 +51,20 @@ static unsigned find_replica(struct repli_leader *leader, struct base_uuid host_
     return 0;
 }
 
+/* Returns true if the leader's rows were current at some instant after the request's arrival. */
+static bool is_current_for(const struct repli_leader *leader, const struct repli_leader_request *r)
+{
+    return leader->standing->confirmed > r->round_count ||
+           (!r->body.distrusts_clock && leader->now_ns < leader->standing->lease_until_ns);
+}
+
+/* Answers a request with the leader's rows. An early reply (`r->ballot`) shows the write in
+ * progress, and the replica that receives it holds it back until that write is chosen. */
 static void reply(struct repli_leader *leader, struct repli_leader_request *r)
 {
+    /* Invariant 1. The reply to a WATCH has no rows. */
+    BASE_ASSERT(r->body.kind == MODEL_DB_WATCH || r->ballot || is_current_for(leader, r));
+
     struct model_db_reply head = {.held_ns = leader->now_ns - r->arrived_ns,
                                   .lease_ns = repli_leader_grant(leader, r)};
     head.replica = find_replica(leader, leader->repl->config.host_id);
@@ -80,18 +93,11 @@ static void reply(struct repli_leader *leader, struct repli_leader_request *r)
     base_buf_fini(&out);
 }
 
-/* Returns true if the leader's rows were current at some instant after the request's arrival. */
-static bool is_current_for(const struct repli_leader *leader, const struct repli_leader_request *r)
-{
-    return leader->standing->confirmed > r->round_count ||
-           (!r->body.distrusts_clock && leader->now_ns < leader->standing->lease_until_ns);
-}
-
 /* A WATCH needs no rows, so it is answered in any phase. */
 static void answer_watch(struct repli_leader *leader, struct repli_leader_request *r)
 {
     const struct repli_lease *lease = repli_leader_find_lease(leader, r->body.lease);
-    if (!lease || lease->is_recalled || leader->now_ns >= r->due_ns ||
+    if (!lease || lease->state != REPLI_LEASE_GRANTED || leader->now_ns >= r->due_ns ||
         leader->standing->lease_until_ns > lease->until_ns + EXTENSION_NS)
         reply(leader, r);
     else
@@ -107,6 +113,7 @@ static bool is_next_different(const struct repli_leader *leader)
     return memcmp(&leader->next, &leader->state, len) != 0;
 }
 
+/* Starts to write leader->next, for `r` or, if that is NULL, only to change the queue. */
 static void write_next_state(struct repli_leader *leader, struct repli_leader_request *r)
 {
     /* A client that has seen no writer concludes from a swap of the waitlist that it has the turn.
@@ -114,15 +121,13 @@ static void write_next_state(struct repli_leader *leader, struct repli_leader_re
     leader->next.admitted += leader->next.queue.count && !leader->state.queue.count &&
                              leader->state.admitted == leader->waitlist.version;
 
-    BASE_ASSERT(!leader->writing && leader->next.version == leader->state.version);
+    BASE_ASSERT(leader->next.version == leader->state.version);
     BASE_ASSERT(leader->next.tip.commit_id == leader->state.tip.commit_id ||
                 !repli_leader_has_readers(leader)); /* invariant 3 */
-    leader->writing = r;
     leader->next.version++;
     repli_leader_write(
-        leader, MODEL_DB_SLOT_STATE,
-        model_db_register_encode(MODEL_DB_SLOT_STATE, &leader->next, leader->encoded),
-        r && r->body.kind == MODEL_DB_SWAP ? r->body.commit : (struct base_slice){0});
+        leader, r, MODEL_DB_SLOT_STATE,
+        model_db_register_encode(MODEL_DB_SLOT_STATE, &leader->next, leader->encoded));
 }
 
 /* Returns true unless the request is a commit that only the client's own write can handle. That one
@@ -150,9 +155,8 @@ static void try_write(struct repli_leader *leader, struct repli_leader_request *
                            !can_log(leader, body))) {
         decline(leader, r);
     } else if (is_swap && body->slot == MODEL_DB_SLOT_HISTORY) {
-        leader->writing = r;
         leader->next = leader->state;
-        repli_leader_write(leader, MODEL_DB_SLOT_HISTORY, body->data, body->commit);
+        repli_leader_write(leader, r, MODEL_DB_SLOT_HISTORY, body->data);
     } else if (!repli_leader_draft(leader, r)) {
         decline(leader, r);
     } else if (!is_next_different(leader)) {
@@ -194,6 +198,7 @@ static void answer_reads(struct repli_leader *leader)
     }
 }
 
+/* Answers what the leader can answer, and starts at most one round: a write, or else a renewal. */
 static void serve_requests(struct repli_leader *leader)
 {
     /* A round may end at once, and its end changes the list. */
@@ -260,6 +265,7 @@ static bool can_forward(const struct repli_leader *leader, const struct repli_le
 /* Leaves the requests to another leader, or acquires the ballot for them. */
 static void seek_ballot(struct repli_leader *leader)
 {
+    BASE_ASSERT(!leader->writing); /* a ballot is released only between writes */
     const int leased = repli_standing_find_other(leader->repl, leader->table_id, leader->pkey);
 
     /* Mere readers take the ballot neither from a leader nor from writers that bypass it. */
@@ -305,15 +311,20 @@ static void step_once(struct repli_leader *leader)
 
     FOREACH_REQUEST (r, leader) {
         const uint64_t deadline_ns = r->arrived_ns + r->call->timeout_ns;
-        if (r != leader->writing && is_outdated(leader, r))
+        if (r == leader->writing) /* only the end of its round can answer it */
+            continue;
+
+        if (is_outdated(leader, r))
             refuse(leader, r, BASE_E_STALE, "the schema has changed");
-        else if (r != leader->writing && leader->now_ns >= deadline_ns)
+        else if (leader->now_ns >= deadline_ns)
             refuse(leader, r, BASE_E_UNAVAILABLE, "the leader has not obtained the head in time");
-        else if (r != leader->writing)
+        else
             repli_leader_wake_at(leader, deadline_ns);
     }
 
-    standing->is_broken |= leader->now_ns >= leader->used_ns + IDLE_NS;
+    /* A broken ballot is released once no write is in progress and no reader has a lease. */
+    if (leader->now_ns >= leader->used_ns + IDLE_NS)
+        repli_standing_break(standing, "the database is idle");
     if (standing->is_broken && is_between_writes && repli_leader_recall(leader, true)) {
         repli_standing_release(leader->repl, standing);
         leader->quiet_until_ns = 0;
@@ -361,9 +372,12 @@ static void on_timer(struct repl *repl, struct repli_timer *timer)
     step(BASE_CONTAINER(timer, struct repli_leader, timer));
 }
 
+/* Adopts the state that a write has made chosen, and answers the request that it was for. */
 static void finish_write(struct repli_leader *leader, const struct base_err *result)
 {
     struct repli_leader_request *r = leader->writing;
+    BASE_ASSERT(!r || (r->state == REPLI_LEADER_REQUEST_WRITING && r->leader == leader));
+
     const uint64_t sequence = leader->state.tip.sequence;
     leader->writing = NULL;
     if (base_err_code(result) == BASE_OK && leader->next.version != leader->state.version)
@@ -404,7 +418,7 @@ static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phas
         refuse_all(leader, BASE_E_UNAVAILABLE, base_err_text(result));
     } else if (phase == REPLI_STANDING_ACQUIRING && !repli_leader_load(leader, rows)) {
         /* A client that reads the head itself finds out what is wrong with it. */
-        leader->standing->is_broken = true;
+        repli_standing_break(leader->standing, "the registers are unusable");
         refuse_all(leader, BASE_E_BUSY, "the leader cannot use the head");
     } else if (phase == REPLI_STANDING_ACQUIRING) {
         note_leadership(leader);
@@ -412,6 +426,7 @@ static void on_round_done(struct repl *repl, void *ctx, enum repli_standing_phas
     step(leader);
 }
 
+/* Returns true if the client has more reads waiting than REPLI_LEADER_SHARE_MAX allows. */
 static bool exceeds_share(const struct repli_leader *leader, uint64_t client)
 {
     size_t count = 0;
@@ -422,6 +437,7 @@ static bool exceeds_share(const struct repli_leader *leader, uint64_t client)
 
 void repli_leader_serve(struct repli_leader *leader, struct repli_leader_request *r)
 {
+    BASE_ASSERT(r->state == REPLI_LEADER_REQUEST_HELD && !r->leader);
     leader->now_ns = leader->used_ns = repli_uptime(leader->repl);
     r->leader = leader;
     r->round_count = leader->standing->round_count;
@@ -473,7 +489,7 @@ void repli_leader_reset(struct repli_leader *leader)
 
     leader->table = is_replica && !leader->repl->draining ? head : NULL;
     leader->standing->successor_seen_ns = 0;
-    leader->standing->is_broken = true;
+    repli_standing_break(leader->standing, "the metadata has changed, or the node is draining");
     repli_timer_arm_after(leader->repl, &leader->timer, 0);
 }
 

@@ -1,9 +1,12 @@
 /* The state of a leader, and the functions that the files of this directory share. README.md has
- * the invariants. All times are from repli_uptime(). */
+ * the invariants and the terms: a "turn" is the database's write lock, and a "standing ballot" is
+ * that of Multi-Paxos.
+ *
+ * All of it belongs to the thread that runs the events of `repl`, so there are no locks. All times
+ * are from repli_uptime(), unless a comment says otherwise. */
 #ifndef REPLICATION_LEADER_LEADER_PRIVATE_H
 #define REPLICATION_LEADER_LEADER_PRIVATE_H
 
-#include "base/log.h"
 #include "model/database/messages.h"
 #include "model/database/rows.h"
 #include "replication/paxos/standing.h"
@@ -17,11 +20,23 @@ enum { REPLI_LEADER_SHARE_MAX = 256 };
 /* The most times that a request is sent from one node to another. */
 enum { REPLI_LEADER_HOPS_MAX = 3 };
 
-/* A client's request, from its arrival to its reply. A leader holds it, or it is being
- * forwarded. */
+/* calls.c has the table of transitions. */
+enum repli_leader_request_state {
+    REPLI_LEADER_REQUEST_ROUTING,   /* it is new, or was taken back from an unreachable leader */
+    REPLI_LEADER_REQUEST_HELD,      /* it waits at this node's leader */
+    REPLI_LEADER_REQUEST_WRITING,   /* that leader's write in progress is for this request */
+    REPLI_LEADER_REQUEST_FORWARDED, /* another node has it */
+    REPLI_LEADER_REQUEST_EARLY,     /* its reply has come, and waits for this node's own vote */
+    REPLI_LEADER_REQUEST_DONE,      /* it is being answered and freed */
+};
+
+/* A client's request, from its arrival to its reply. */
 struct repli_leader_request {
     TAILQ_ENTRY(repli_leader_request) link;
-    struct repli_leader *leader; /* NULL while it is in repli_leaders.routed */
+    enum repli_leader_request_state state;
+    /* Has the request in its list while that is HELD or WRITING. Otherwise this is NULL, and the
+     * request is in repli_leaders.routed. */
+    struct repli_leader *leader;
     struct repl_leader_call *call;
     struct repl_inbound *in;          /* NULL unless it is from a peer */
     struct repl_leader_call own_call; /* what `call` then points to */
@@ -49,10 +64,26 @@ struct repli_writer {
     uint64_t since_ns, expires_ns;
 };
 
+/* leases.c has the table of transitions. */
+enum repli_lease_state {
+    REPLI_LEASE_GRANTED,  /* the reader may rely on it, and may have it extended */
+    REPLI_LEASE_RECALLED, /* the reader may still rely on it */
+    REPLI_LEASE_ENDED,    /* the reader has given it up, or it has expired */
+};
+
+/* A reader's lease. Its `id` is a secret of the client, and is never logged. */
 struct repli_lease {
     uint64_t id, client, until_ns;
     uint64_t length_ns; /* the most that it has ever had left */
-    bool is_recalled, has_ended;
+    enum repli_lease_state state;
+};
+
+/* What the leader knows of the writer that holds the turn. queue.c has the table of transitions. */
+enum repli_holder_state {
+    REPLI_HOLDER_ACTIVE,       /* it may be in a transaction, or there is no holder */
+    REPLI_HOLDER_UNAWARE,      /* no reply has reported its turn */
+    REPLI_HOLDER_IDLE,         /* it has kept its turn after a commit through `idle_connection` */
+    REPLI_HOLDER_DISCONNECTED, /* that connection has closed since */
 };
 
 /* A row that the leader has read or written. It is empty if that is unknown or missing. */
@@ -62,6 +93,8 @@ struct repli_leader_row {
     int64_t ts_us;
 };
 
+/* This node's part in leading one database. It exists on every replica that has had a request for
+ * the database, and `standing->phase` says whether the node is the leader now. */
 struct repli_leader {
     LIST_ENTRY(repli_leader) link;
     struct repl *repl;
@@ -95,16 +128,10 @@ struct repli_leader {
     struct model_db_state state, next; /* `next` is being drafted or written */
     struct model_db_waitlist waitlist;
     uint8_t encoded[MODEL_DB_REGISTER_BYTES_MAX];
-    struct repli_leader_request *writing; /* whose write is in progress, or NULL */
+    struct repli_leader_request *writing; /* the one that is WRITING, or NULL */
     uint64_t announced_round; /* the latest in which a turn was announced before its write ended */
-    /* If not 0, the holder is not known to be in a transaction. It can be removed from this time
-     * on, unless it is REPLI_HOLDER_CONNECTED. */
-    uint64_t idle_until_ns;
-    enum {
-        REPLI_HOLDER_UNAWARE,      /* no reply has reported its turn */
-        REPLI_HOLDER_CONNECTED,    /* it has kept its turn through `idle_connection` */
-        REPLI_HOLDER_DISCONNECTED, /* that has closed since */
-    } idle_holder;
+    enum repli_holder_state holder;
+    uint64_t idle_until_ns; /* from then on, an UNAWARE or DISCONNECTED holder can be removed */
     uintptr_t idle_connection;
 
     struct repli_writer *writers; /* by `since_ns` */
@@ -138,11 +165,8 @@ static inline void repli_leader_wake_at(struct repli_leader *leader, uint64_t at
     leader->wake_ns = at_ns < leader->wake_ns ? at_ns : leader->wake_ns;
 }
 
-/* Logs a message about the database, unless it has been dropped. `format` must be a literal. */
-#define REPLI_LEADER_LOG(leader, level, format, ...)                                               \
-    base_log_of(BASE_LOG_OF_replication_paxos, (leader)->table ? (leader)->repl->ports.log : NULL, \
-                level, "database %.*s: " format, BASE_SLICE_ARG((leader)->table->keyspace),        \
-                __VA_ARGS__)
+#define REPLI_LEADER_LOG(leader, ...)                                                              \
+    REPLI_DATABASE_LOG((leader)->repl, (leader)->table_id, __VA_ARGS__)
 
 /* calls.c */
 
@@ -155,6 +179,9 @@ struct repli_leader *repli_leader_get(const struct repl *repl, struct base_uuid 
 /* Returns the member that r->home names if it is alive and in another data centre, or else -1. */
 int repli_leader_find_distant_home(struct repli_leader *leader,
                                    const struct repli_leader_request *r);
+/* Checks and logs a transition. The caller moves the request between the lists. */
+void repli_leader_set_request_state(struct repl *repl, struct repli_leader_request *r,
+                                    enum repli_leader_request_state to);
 /* These take a request away from its leader. The first ends it with a reply or with an error. */
 void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int rc,
                           struct base_slice reply_or_text);
@@ -188,10 +215,11 @@ int repli_leader_find_preferred(struct repli_leader *leader, const struct repli_
 void repli_leader_acquire(struct repli_leader *leader);
 /* Takes the rows of the acquisition. Returns false if they are unusable. */
 bool repli_leader_load(struct repli_leader *leader, struct base_slice rows);
-/* Starts to write a register, and the next row of the log unless `commit` is empty. It also
- * writes the waitlist if leader->next has admitted more tickets than that has had. */
-void repli_leader_write(struct repli_leader *leader, enum model_db_slot slot,
-                        struct base_slice data, struct base_slice commit);
+/* Starts to write a register for `r`, or for the queue if that is NULL. It also writes the commit
+ * of a SWAP as the next row of the log, and the waitlist if leader->next has admitted more tickets
+ * than that has had. If the write cannot start, it breaks the ballot and leaves `r` HELD. */
+void repli_leader_write(struct repli_leader *leader, struct repli_leader_request *r,
+                        enum model_db_slot slot, struct base_slice data);
 /* Frees the rows from `slot` on, except those that are not durable if `keeps_pending` is set. */
 void repli_leader_drop_rows(struct repli_leader *leader, unsigned slot, bool keeps_pending);
 /* Adds the registers to a reply, and unless `after` is 0 the commits from there to `tip`. */
@@ -200,6 +228,8 @@ void repli_leader_put_rows(const struct repli_leader *leader, const struct model
 
 /* queue.c */
 
+/* Checks and logs a transition, unless the holder is in that state already. */
+void repli_leader_set_holder_state(struct repli_leader *leader, enum repli_holder_state to);
 /* Records what a new request says of its writer. */
 void repli_leader_note_writer(struct repli_leader *leader, const struct repli_leader_request *r);
 /* Keeps only those writers waiting whose AWAIT the leader holds. The others may have had their turn

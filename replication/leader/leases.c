@@ -1,4 +1,6 @@
 /* The leases that a leader grants to readers. Each is a part of the leader's own lease. */
+#include <inttypes.h>
+
 #include "replication/leader/leader_private.h"
 #include "replication/replication.h"
 
@@ -16,6 +18,21 @@
  * The rest is a margin. */
 #define LEASE_TRIPS 5u
 #define LEASE_SLACK_NS (100 * REPLI_LEADER_MS)
+
+static const struct repli_state_rule states[] = {
+    [REPLI_LEASE_GRANTED] = {"granted", 1u << REPLI_LEASE_RECALLED | 1u << REPLI_LEASE_ENDED},
+    [REPLI_LEASE_RECALLED] = {"recalled", 1u << REPLI_LEASE_ENDED},
+    [REPLI_LEASE_ENDED] = {"ended", 0},
+};
+
+static void set_state(struct repli_leader *leader, struct repli_lease *lease,
+                      enum repli_lease_state to)
+{
+    BASE_ASSERT(states[lease->state].next & 1u << to);
+    REPLI_LEADER_LOG(leader, BASE_LOG_TRACE, "read lease of client %" PRIx64 ": %s -> %s",
+                     lease->client, states[lease->state].name, states[to].name);
+    lease->state = to;
+}
 
 void repli_leader_choose_lease(struct repli_leader *leader)
 {
@@ -65,14 +82,14 @@ static bool has_room(const struct repli_leader *leader, uint64_t client)
 {
     size_t count = 0;
     for (size_t i = 0; i < leader->lease_count; i++)
-        count += leader->leases[i].client == client && !leader->leases[i].has_ended;
+        count += leader->leases[i].client == client && leader->leases[i].state != REPLI_LEASE_ENDED;
     return count < REPLI_LEADER_SHARE_MAX && leader->lease_count < REPLI_LEADER_CLIENTS_MAX;
 }
 
 bool repli_leader_has_readers(const struct repli_leader *leader)
 {
     for (size_t i = 0; i < leader->lease_count; i++)
-        if (!leader->leases[i].has_ended)
+        if (leader->leases[i].state != REPLI_LEASE_ENDED)
             return true;
     return false;
 }
@@ -84,7 +101,8 @@ uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_lead
     if (!r->body.lease || leader->standing->is_broken ||
         r->call->epoch < repl_epoch(leader->repl) || until_ns <= leader->now_ns ||
         leader->blocked_ns ||
-        (is_for_holder ? !leader->idle_until_ns : leader->now_ns < leader->quiet_until_ns) ||
+        (is_for_holder ? leader->holder == REPLI_HOLDER_ACTIVE
+                       : leader->now_ns < leader->quiet_until_ns) ||
         get_penalty(leader, client)->until_ns > leader->now_ns + PENALTY_ALLOWED_NS)
         return 0;
 
@@ -101,10 +119,11 @@ uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_lead
         lease = &leader->leases[leader->lease_count++];
         *lease = (struct repli_lease){r->body.lease, client, .length_ns = MODEL_DB_LEASE_NS};
     }
-    if (lease->is_recalled)
+    if (lease->state != REPLI_LEASE_GRANTED)
         return 0;
 
-    BASE_ASSERT(leader->standing->phase > REPLI_STANDING_ACQUIRING); /* invariant 2 */
+    /* Invariant 2. A lease is recalled before its ballot is released, so it can only grow. */
+    BASE_ASSERT(leader->standing->phase > REPLI_STANDING_ACQUIRING && lease->until_ns <= until_ns);
     lease->until_ns = until_ns;
     if (lease->length_ns < until_ns - leader->now_ns)
         lease->length_ns = until_ns - leader->now_ns;
@@ -115,8 +134,11 @@ uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_lead
  * that delay the same write cost their client only the longest of these delays. */
 static void end_lease(struct repli_leader *leader, struct repli_lease *lease)
 {
+    if (lease->state == REPLI_LEASE_ENDED)
+        return;
+
     struct repli_penalty *penalty = get_penalty(leader, lease->client);
-    if (leader->blocked_ns && !lease->has_ended) {
+    if (leader->blocked_ns) {
         if (penalty->blocked_ns != leader->blocked_ns &&
             leader->now_ns >= leader->blocked_ns + lease->length_ns / 2)
             REPLI_LEADER_LOG(leader, BASE_LOG_INFO, "a recalled lease has delayed a write by %u ms",
@@ -131,7 +153,7 @@ static void end_lease(struct repli_leader *leader, struct repli_lease *lease)
                                   MODEL_DB_LEASE_NS / lease->length_ns;
         penalty->until_ns = penalty->earlier_ns + delay_ns * delay_ns / PENALTY_SCALE_NS;
     }
-    lease->is_recalled = lease->has_ended = true;
+    set_state(leader, lease, REPLI_LEASE_ENDED);
 }
 
 void repli_leader_end_lease(struct repli_leader *leader, uint64_t id)
@@ -162,9 +184,10 @@ bool repli_leader_recall(struct repli_leader *leader, bool blocks)
     leader->quiet_until_ns = leader->now_ns + QUIET_NS;
     for (struct repli_lease *lease = leader->leases; lease < leader->leases + leader->lease_count;
          lease++) {
-        count += !lease->is_recalled;
-        lease->is_recalled = true;
-        if (!lease->has_ended) {
+        count += lease->state == REPLI_LEASE_GRANTED;
+        if (lease->state == REPLI_LEASE_GRANTED)
+            set_state(leader, lease, REPLI_LEASE_RECALLED);
+        if (lease->state == REPLI_LEASE_RECALLED) {
             is_clear = false;
             repli_leader_wake_at(leader, lease->until_ns);
         }

@@ -42,7 +42,7 @@ void repli_leader_note_commit(struct repli_leader *leader, const struct repli_le
         BASE_SLICE_ARG(leader->repl->ring->members[home].address), leader->state.tip.sequence);
     leader->distant_commit_count = 0;
     leader->has_ceded = true;
-    leader->standing->is_broken = true;
+    repli_standing_break(leader->standing, "the leader moves to its writers");
     leader->standing->successor = leader->writers_home;
     leader->standing->successor_seen_ns = leader->now_ns;
 }

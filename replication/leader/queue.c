@@ -1,10 +1,13 @@
-/* The writers that wait in a leader's memory. This queue only schedules. The turn itself is a
- * ticket at the front of the state's queue, as for any other client, so it outlasts the leader.
+/* The writers that wait in a leader's memory for the turn, which is the database's write lock. This
+ * queue only schedules. The turn itself is a ticket at the front of the state's queue, as for any
+ * other client, so it outlasts the leader.
  *
  * The leader adds its first waiter to each state that has none of its writers. The commit of one
  * writer thus gives the turn to the next, and writers of plain CQL alternate with them. A renewal
  * names the successor of a long transaction in advance, so that readers of the table can show
  * it. */
+#include <inttypes.h>
+
 #include "replication/leader/leader_private.h"
 #include "ring/members.h"
 
@@ -12,6 +15,26 @@
  * between two renewals of a turn. */
 #define ABSENCE_NS (400 * REPLI_LEADER_MS)
 #define RECHECK_NS (10 * REPLI_LEADER_MS) /* of the connection of an idle holder */
+
+/* Each new state of the head decides afresh whether its holder is ACTIVE, UNAWARE or IDLE. */
+#define TO(state) (1u << REPLI_HOLDER_##state)
+static const struct repli_state_rule holder_states[] = {
+    [REPLI_HOLDER_ACTIVE] = {"active", TO(UNAWARE) | TO(IDLE)},
+    [REPLI_HOLDER_UNAWARE] = {"unaware", TO(ACTIVE) | TO(IDLE)},
+    [REPLI_HOLDER_IDLE] = {"idle", TO(ACTIVE) | TO(UNAWARE) | TO(DISCONNECTED)},
+    [REPLI_HOLDER_DISCONNECTED] = {"disconnected", TO(ACTIVE) | TO(UNAWARE) | TO(IDLE)},
+};
+
+void repli_leader_set_holder_state(struct repli_leader *leader, enum repli_holder_state to)
+{
+    if (leader->holder == to)
+        return;
+
+    BASE_ASSERT(holder_states[leader->holder].next & 1u << to);
+    REPLI_LEADER_LOG(leader, BASE_LOG_TRACE, "holder of the turn: %s -> %s",
+                     holder_states[leader->holder].name, holder_states[to].name);
+    leader->holder = to;
+}
 
 static struct repli_writer *find_writer(const struct repli_leader *leader, uint64_t connection)
 {
@@ -51,7 +74,7 @@ void repli_leader_note_writer(struct repli_leader *leader, const struct repli_le
     writer.waits |= r->body.kind == MODEL_DB_AWAIT;
     writer.expires_ns = r->due_ns + ABSENCE_NS;
     if (repli_leader_is_holder(leader, ticket))
-        leader->idle_until_ns = 0;
+        repli_leader_set_holder_state(leader, REPLI_HOLDER_ACTIVE);
 
     if (old)
         memmove(old, old + 1,
@@ -137,15 +160,16 @@ bool repli_leader_draft(struct repli_leader *leader, const struct repli_leader_r
 
     /* Silence does not distinguish an exit from a pause in a transaction, but a closed connection
      * does. The waiters evict a holder that stays connected and silent. */
-    if (!r && has_waiters && leader->idle_until_ns &&
-        (leader->idle_until_ns > leader->now_ns || leader->idle_holder == REPLI_HOLDER_CONNECTED)) {
+    const bool is_unused = !r && has_waiters && leader->holder != REPLI_HOLDER_ACTIVE;
+    if (is_unused &&
+        (leader->idle_until_ns > leader->now_ns || leader->holder == REPLI_HOLDER_IDLE)) {
         repli_leader_wake_at(leader, leader->idle_until_ns > leader->now_ns
                                          ? leader->idle_until_ns
                                          : leader->now_ns + RECHECK_NS);
         *next = leader->state;
         return true;
     }
-    if (!r && has_waiters && leader->idle_until_ns) {
+    if (is_unused) { /* invariant 6 */
         BASE_ASSERT(leader->state.queue.count);
         leaver = leader->state.queue.tickets[0];
         leaver.serial++;
@@ -216,13 +240,16 @@ void repli_leader_adopt_state(struct repli_leader *leader, const struct repli_le
 
     BASE_ASSERT(next->version - leader->state.version <= 1); /* invariant 4 */
     leader->state = *next;
+    REPLI_LEADER_LOG(leader, BASE_LOG_TRACE, "commit %" PRIu64 ", turn of connection %" PRIx64,
+                     next->tip.sequence, next->queue.count ? first->connection : 0);
 
     const bool is_kept = asks_to_stay(r) && repli_leader_is_holder(leader, &r->body.ticket);
-    leader->idle_holder = is_kept ? REPLI_HOLDER_CONNECTED : REPLI_HOLDER_UNAWARE;
+    const enum repli_holder_state otherwise =
+        is_absent ? REPLI_HOLDER_UNAWARE : REPLI_HOLDER_ACTIVE;
+    repli_leader_set_holder_state(leader, is_kept ? REPLI_HOLDER_IDLE : otherwise);
     leader->idle_connection = is_kept ? r->call->connection : 0;
-    leader->idle_until_ns = is_kept     ? leader->now_ns + r->body.wait_ns
-                            : is_absent ? leader->now_ns + leader->standing->lease_ns
-                                        : 0;
+    leader->idle_until_ns =
+        leader->now_ns + (is_kept ? r->body.wait_ns : leader->standing->lease_ns);
     if (is_checkpoint)
         repli_leader_drop_rows(leader, MODEL_DB_SLOT_LOG, true);
 

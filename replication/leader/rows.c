@@ -80,8 +80,8 @@ bool repli_leader_load(struct repli_leader *leader, struct base_slice rows)
 
     /* Another leader may have reported the turn to its holder without changing the state. */
     if (!is_valid || leader->state.version != known_version || !leader->state.queue.count ||
-        leader->idle_holder == REPLI_HOLDER_UNAWARE)
-        leader->idle_until_ns = 0;
+        leader->holder == REPLI_HOLDER_UNAWARE)
+        repli_leader_set_holder_state(leader, REPLI_HOLDER_ACTIVE);
     repli_leader_confirm_waiters(leader);
     return is_valid;
 }
@@ -135,10 +135,16 @@ static int put_pending_rows(const struct repli_leader *leader, struct base_arena
                               (struct base_slice){0}, NULL, 0, parts, count);
 }
 
-void repli_leader_write(struct repli_leader *leader, enum model_db_slot slot,
-                        struct base_slice data, struct base_slice commit)
+void repli_leader_write(struct repli_leader *leader, struct repli_leader_request *r,
+                        enum model_db_slot slot, struct base_slice data)
 {
     struct repli_standing *standing = leader->standing;
+    const struct base_slice commit =
+        r && r->body.kind == MODEL_DB_SWAP ? r->body.commit : (struct base_slice){0};
+    BASE_ASSERT(leader->table && !leader->writing);
+    BASE_ASSERT(!commit.len ||
+                model_db_count_logged(&leader->state.tip) < MODEL_DB_LOG_COMMITS_MAX);
+
     const int64_t now_us = repli_now_us(leader->repl);
     standing->newest_us = now_us > standing->newest_us ? now_us : standing->newest_us + 1;
     if (leader->repl->leaders->row_bytes > CACHED_BYTES_MAX)
@@ -162,8 +168,7 @@ void repli_leader_write(struct repli_leader *leader, enum model_db_slot slot,
         rc = put_pending_rows(leader, &arena, &mutation);
 
     /* The replica that has forwarded the commit has kept it. */
-    const struct base_uuid *sender =
-        commit.len && leader->writing->in ? &leader->writing->in->message.sender : NULL;
+    const struct base_uuid *sender = commit.len && r->in ? &r->in->message.sender : NULL;
     const bool has_crossed = sender && repli_standing_is_distant(leader->repl, *sender);
     repli_delta_set_base(leader->repl, leader->table_id, REPLI_BASE_COMMIT,
                          has_crossed ? commit : (struct base_slice){0},
@@ -171,10 +176,13 @@ void repli_leader_write(struct repli_leader *leader, enum model_db_slot slot,
 
     /* After a failure, the request is tried again under the next ballot. */
     if (rc == BASE_OK) {
+        leader->writing = r;
+        if (r)
+            repli_leader_set_request_state(leader->repl, r, REPLI_LEADER_REQUEST_WRITING);
         repli_standing_propose(leader->repl, standing, base_buf_view(&mutation));
     } else {
-        standing->is_broken = leader->needs_step = true;
-        leader->writing = NULL;
+        repli_standing_break(standing, "the rows to repeat are too large, or memory is exhausted");
+        leader->needs_step = true;
     }
     base_buf_fini(&mutation);
     base_arena_fini(&arena);

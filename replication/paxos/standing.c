@@ -1,11 +1,13 @@
-/* The proposer's side of a standing ballot (standing.h). The acceptor's is in acceptor.c.
+/* The proposer's side of Multi-Paxos (standing.h). The acceptor's is in acceptor.c.
  *
  * Invariants:
  *  1. A majority has promised `ballot` to this proposer, and no value is open below it except this
  *     proposer's own. Each ballot carries at most one value, and none after a failure.
- *  2. The lease counts from before the request was sent, and the acceptors' from its receipt. */
+ *  2. The lease counts from before the request was sent, and the acceptors' from its receipt.
+ *  3. There is no lease without a ballot. */
 #include "replication/paxos/standing.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/consistency.h"
@@ -16,11 +18,23 @@
 #include "replication/replication.h"
 #include "ring/members.h"
 
+/* Each PREPARE that breaks the ballot in vain adds this to the wait before the next acquisition. */
 #define BACKOFF_STEP_NS UINT64_C(50000000)
-#define CONTENTION_NS UINT64_C(2000000000)
-#define STRAGGLER_NS UINT64_C(400000000)
-#define HEAD_START_US UINT64_C(1000000)
-#define FULL_NS UINT64_C(10000000000)
+#define CONTENTION_NS UINT64_C(2000000000) /* for which another proposer is expected back */
+#define STRAGGLER_NS UINT64_C(400000000)   /* the wait for the vote that decides a split round */
+#define HEAD_START_US UINT64_C(1000000)    /* by which a new leader outbids a running one */
+#define FULL_NS UINT64_C(10000000000)      /* for which a full disk is remembered */
+
+#define LOG(s, ...) REPLI_DATABASE_LOG((s)->repl, (s)->round.table_id, __VA_ARGS__)
+
+#define TO(phase) (1u << REPLI_STANDING_##phase)
+static const struct repli_state_rule phases[] = {
+    [REPLI_STANDING_NONE] = {"none", TO(ACQUIRING)},
+    [REPLI_STANDING_ACQUIRING] = {"acquiring", TO(READY) | TO(NONE)},
+    [REPLI_STANDING_READY] = {"ready", TO(RENEWING) | TO(WRITING) | TO(NONE)},
+    [REPLI_STANDING_RENEWING] = {"renewing", TO(READY) | TO(WRITING) | TO(NONE)},
+    [REPLI_STANDING_WRITING] = {"writing", TO(READY)},
+};
 
 struct standing {
     struct repli_standing shared;
@@ -41,9 +55,38 @@ static struct standing *get_standing(const struct repli_standing *shared)
     return (struct standing *)(uintptr_t)shared;
 }
 
+struct base_slice repli_standing_get_database(const struct repl *repl, struct base_uuid head_id)
+{
+    const struct model_table *head = model_schema_table_by_id(repl->schema, head_id);
+    return head ? head->keyspace : BASE_SLICE_LIT("(dropped)");
+}
+
+/* Phases. */
+
+static void set_phase(struct standing *s, enum repli_standing_phase to)
+{
+    const enum repli_standing_phase from = s->shared.phase;
+    const bool keeps_ballot = from >= REPLI_STANDING_READY && to >= REPLI_STANDING_READY;
+    BASE_ASSERT(phases[from].next & 1u << to);
+    BASE_ASSERT(keeps_ballot || !s->shared.lease_until_ns); /* invariant 3 */
+
+    LOG(s, keeps_ballot ? BASE_LOG_TRACE : BASE_LOG_DEBUG, "standing ballot %" PRIu64 ": %s -> %s",
+        s->shared.ballot, phases[from].name, phases[to].name);
+    s->shared.phase = to;
+}
+
+void repli_standing_break(struct repli_standing *shared, const char *cause)
+{
+    if (!shared->is_broken && shared->phase != REPLI_STANDING_NONE)
+        LOG(get_standing(shared), BASE_LOG_DEBUG, "standing ballot %" PRIu64 " is broken: %s",
+            shared->ballot, cause);
+    shared->is_broken = true;
+}
+
+/* Begins a phase that has a round. */
 static void begin_phase(struct standing *s, enum repli_standing_phase phase)
 {
-    s->shared.phase = phase;
+    set_phase(s, phase);
     s->shared.round_count++;
     s->repl->client_requests += phase == REPLI_STANDING_WRITING;
     s->shared.began_ns = repli_uptime(s->repl);
@@ -56,15 +99,16 @@ static void end_phase(struct standing *s, const struct base_err *result, struct 
 {
     const enum repli_standing_phase phase = s->shared.phase;
     const bool has_ballot = base_err_code(result) == BASE_OK || phase != REPLI_STANDING_ACQUIRING;
-    BASE_ASSERT(phase != REPLI_STANDING_NONE && phase != REPLI_STANDING_READY);
     repli_timer_disarm(s->repl, &s->deadline);
 
-    s->shared.phase = has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE;
-    s->shared.is_broken |= base_err_code(result) != BASE_OK;
     if (base_err_code(result) == BASE_OK) {
         s->shared.confirmed = s->shared.round_count;
         s->shared.round_ns = repli_now(s->repl) - s->started_ns;
+    } else {
+        repli_standing_break(&s->shared, base_err_text(result));
     }
+    set_phase(s, has_ballot ? REPLI_STANDING_READY : REPLI_STANDING_NONE);
+
     if (phase == REPLI_STANDING_WRITING)
         repli_count_write_result(s->repl, base_err_code(result),
                                  &s->repl->stats.conditional_latency, s->started_ns);
@@ -92,11 +136,13 @@ static void finish_acquisition(struct repl_write *write)
 {
     struct standing *s = write->ctx;
     struct repl_outcome outcome = {0};
+    BASE_ASSERT(s->shared.phase == REPLI_STANDING_ACQUIRING);
     if (write->outcome.rc != BASE_OK) {
         fail_phase(s, BASE_E_UNAVAILABLE, write->outcome.err.text);
         return;
     }
 
+    /* All later rounds of this ballot use the same plan. A new epoch makes the owner break it. */
     if (repli_round_plan(s->repl, &s->round, &s->arena, BASE_CL_ONE, false, &outcome) == BASE_OK)
         end_phase(s, &outcome.err, write->current);
     else
@@ -135,7 +181,7 @@ void repli_standing_acquire(struct repl *repl, struct repli_standing *shared,
                             const struct base_slice *ckeys, size_t count)
 {
     struct standing *s = get_standing(shared);
-    BASE_ASSERT(shared->phase == REPLI_STANDING_NONE);
+    BASE_ASSERT(count > 0);
     repli_round_close(repl, &s->round);
     base_arena_reset(&s->arena);
 
@@ -179,6 +225,7 @@ bool repli_standing_lacks_only(const struct repli_standing *shared, struct base_
            repli_round_is_met(s->repl, &s->round, &s->round.serial, is_agreed_or_assumed);
 }
 
+/* Finds the peer whose vote, with this node's own, has sufficed for the write. */
 static void find_fastest_peer(struct standing *s)
 {
     s->shared.fastest_peer = (struct base_uuid){0};
@@ -204,6 +251,7 @@ static void find_successor(struct standing *s, const struct repli_vote *refusal)
     }
 }
 
+/* Counts the votes of a RENEW or a CHAIN, and ends its phase once they decide it. */
 static void check_votes(struct repl *repl, struct repli_round *r)
 {
     struct standing *s = BASE_CONTAINER(r, struct standing, round);
@@ -214,12 +262,13 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     BASE_ASSERT(r->ballot == shared->ballot); /* invariant 1 */
     for (const struct repli_vote *v = r->votes; v < r->votes + r->vote_count; v++) {
         if (v->state == REPLI_VOTE_REFUSED) {
-            shared->is_broken = true;
+            repli_standing_break(shared, "an acceptor has refused it");
             find_successor(s, v);
         }
     }
 
     if (repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)) {
+        /* The lease counts from the start of the round (invariant 2). */
         const uint64_t end_ns = shared->began_ns + model_db_shorten_lease(s->asked_ns);
         if (end_ns > shared->lease_until_ns && repli_round_is_met(repl, r, &r->serial, has_leased))
             shared->lease_until_ns = end_ns;
@@ -279,8 +328,8 @@ void repli_standing_propose(struct repl *repl, struct repli_standing *shared,
                             struct base_slice mutation)
 {
     struct standing *s = get_standing(shared);
-    BASE_ASSERT(shared->phase == REPLI_STANDING_READY || shared->phase == REPLI_STANDING_RENEWING);
-    BASE_ASSERT(!shared->is_broken); /* invariant 1 */
+    BASE_ASSERT(shared->ballot && !shared->is_broken); /* invariant 1 */
+    BASE_ASSERT(shared->lease_ns >= MODEL_DB_LEASE_NS && shared->lease_ns <= MODEL_DB_LEASE_NS_MAX);
 
     begin_phase(s, mutation.len ? REPLI_STANDING_WRITING : REPLI_STANDING_RENEWING);
     repli_timer_arm(repl, &s->deadline, s->round.deadline_ns);
@@ -296,9 +345,9 @@ uint64_t repli_standing_get_durable(const struct repli_standing *shared)
 void repli_standing_release(struct repl *repl, struct repli_standing *shared)
 {
     struct standing *s = get_standing(shared);
-    BASE_ASSERT(shared->phase == REPLI_STANDING_READY || shared->phase == REPLI_STANDING_RENEWING);
-    shared->phase = REPLI_STANDING_NONE;
+    BASE_ASSERT(shared->phase != REPLI_STANDING_ACQUIRING); /* only its own failure ends that */
     shared->lease_until_ns = 0;
+    set_phase(s, REPLI_STANDING_NONE);
     repli_timer_disarm(repl, &s->deadline);
 
     /* If this fails, the lease expires. */
@@ -311,6 +360,11 @@ void repli_standing_release(struct repl *repl, struct repli_standing *shared)
 void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
                               enum repli_interruption cause)
 {
+    static const char *const causes[] = {
+        [REPLI_BY_PREPARE] = "another proposer waits for a promise",
+        [REPLI_BY_ACCEPT] = "another proposer's value has been accepted",
+        [REPLI_BY_WRITE] = "a write has bypassed Paxos",
+        [REPLI_BY_LEADER] = "another leader has used its ballot"};
     struct standing *s = get_standing(i->standing);
     if (!s || (s->shared.phase == REPLI_STANDING_ACQUIRING && cause != REPLI_BY_WRITE))
         return;
@@ -328,7 +382,7 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
         s->shared.contended_until_ns = now_ns + CONTENTION_NS;
     }
 
-    s->shared.is_broken = true;
+    repli_standing_break(&s->shared, causes[cause]);
     repli_timer_arm_after(repl, s->shared.wake, 0);
 }
 

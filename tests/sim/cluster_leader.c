@@ -18,7 +18,8 @@ struct cluster_node *cluster_find_leader(struct cluster_world *w)
 static void spoil_leader(struct repli_leader *leader, enum cluster_canary canary)
 {
     for (size_t i = 0; canary == CLUSTER_CANARY_UNRECALLED && i < leader->lease_count; i++)
-        leader->leases[i].has_ended = true;
+        if (leader->leases[i].state == REPLI_LEASE_RECALLED)
+            leader->leases[i].state = REPLI_LEASE_ENDED;
     for (size_t i = 0; canary == CLUSTER_CANARY_UNREPEATED && i < BASE_COUNT(leader->rows); i++)
         leader->rows[i].ballot = 0;
     if (canary == CLUSTER_CANARY_OUTBID && leader->table &&
