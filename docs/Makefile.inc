@@ -96,6 +96,7 @@ EXTRA_DIST += \
 	docs/data/seattle-weather-hourly-normals.csv \
 	docs/data/weather.csv \
 	docs/data/zipcodes.csv \
+	docs/consensus \
 	docs/decisions \
 	docs/formats \
 	docs/reference/generate

@@ -100,7 +100,7 @@ PARTS = {
         "docs/glossary",
         "CHANGELOG",
     ],
-    "Internals": ["docs/architecture", "docs/formats/README", "docs/decisions/README", "HACKING", "docs/testing"],
+    "Internals": ["docs/architecture", "docs/consensus/README", "docs/formats/README", "docs/decisions/README", "HACKING", "docs/testing"],
 }
 
 project = html_title = "Ringlet"

@@ -2,6 +2,7 @@
  * (docs/decisions/0147). The leader is the replica of the head that queues the writers, replaces
  * the registers for them and grants leases.
  *
+ * The turn is the database's write lock, and a ticket is a writer's place in the queue for it.
  * A lease promises that the latest commit stays the same. Its ID is a secret of the client, which
  * never uses an ID again once it has declared it ended. Any request may be delivered late or twice.
  *

@@ -1,5 +1,5 @@
-/* The leader of a database with three replicas: its standing ballot, the repeated rows, the leases,
- * and the early reply (replication/leader/, replication/paxos/standing.c).
+/* The leader of a database with three replicas: its standing ballot (Multi-Paxos), the repeated
+ * rows, the leases, and the early reply (replication/leader/, replication/paxos/standing.c).
  *
  * The leader runs on replica 0, and has the odd ballots. Each commit writes a row of its own, so a
  * state of the head is a set of rows. A request that was sent stays deliverable, so it may be lost,

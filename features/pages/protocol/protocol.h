@@ -113,7 +113,7 @@ void pages_announce_reads(struct pages_connection *db, const uint32_t *blocks, s
 
 /* Writing. */
 
-/* Waits for the connection's turn to write, in the order of arrival.
+/* Waits for the turn, which is the database's write lock, in the order of arrival.
  *
  * `on_busy` is called when another writer is first found to be at work, and again for as long as a
  * long transaction has the turn or a long queue is moving. It should sleep, preferably in
