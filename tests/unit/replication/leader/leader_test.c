@@ -200,14 +200,13 @@ static struct call *take_lease(uint64_t id)
     return c;
 }
 
-/* Commits as a client of plain CQL does, with or without a condition. */
-static int commit_directly(size_t node, bool is_conditional)
+/* Writes a row as a client of plain CQL does, with a clock that is `ahead_us` fast. */
+static int write_directly(size_t node, unsigned slot, struct base_slice data, int64_t ahead_us,
+                          bool is_conditional)
 {
-    const struct model_db_state next = draft_commit();
     const uint32_t column = head->columns[MODEL_DB_COLUMN_DATA].id;
     struct model_db_key keys[2];
-    const struct base_slice ckey =
-        model_db_encode_key(head, MODEL_DB_SLOT_STATE, MODEL_KEY_AT, keys);
+    const struct base_slice ckey = model_db_encode_key(head, slot, MODEL_KEY_AT, keys);
     struct wt_write t;
     wt_write_init(&t, is_conditional ? BASE_CL_QUORUM : BASE_CL_ALL);
 
@@ -215,8 +214,8 @@ static int commit_directly(size_t node, bool is_conditional)
     struct model_row_builder builder;
     base_buf_init_in_arena(&row, &arena, SIZE_MAX / 2);
     cluster_node_sync_clock(&w.nodes[node]);
-    ck_assert(!model_row_begin(&builder, &row, cluster_node_timestamp(&w.nodes[node])) &&
-              !model_row_put_value(&builder, column, encode_state(&next)));
+    ck_assert(!model_row_begin(&builder, &row, cluster_node_timestamp(&w.nodes[node]) + ahead_us) &&
+              !model_row_put_value(&builder, column, data));
     model_row_end(&builder);
     ck_assert(!model_mutation_put_row(&t.mutations, head->id,
                                       model_db_encode_key(head, 0, 0, keys + 1), ckey,
@@ -231,6 +230,13 @@ static int commit_directly(size_t node, bool is_conditional)
     const int rc = wt_finish(&t);
     wt_write_fini(&t);
     return rc;
+}
+
+/* Commits as a client of plain CQL does, with or without a condition. */
+static int commit_directly(size_t node, bool is_conditional)
+{
+    const struct model_db_state next = draft_commit();
+    return write_directly(node, MODEL_DB_SLOT_STATE, encode_state(&next), 0, is_conditional);
 }
 
 /* The fixture. */
@@ -714,6 +720,50 @@ TEST(a_plain_write_makes_the_leader_read_again)
     cluster_run(&w, CLUSTER_MS);
     ck_assert(watch->is_done && !watch->reply.lease_ns);
     ck_assert_uint_eq(insist(LEADER, make_read(0))->state.tip.sequence, 2);
+    tear_down();
+}
+
+/* The acquisition does not read the log, but must learn its timestamps. Otherwise an old row in the
+ * slot of the next commit would hide that commit. */
+TEST(a_commit_supersedes_a_row_of_the_log_from_the_future)
+{
+    const unsigned slot = MODEL_DB_SLOT_LOG + 1;
+    const int64_t hour_us = INT64_C(3600000000);
+    set_up(3);
+    const int64_t future_us = cluster_node_timestamp(&w.nodes[1]) + hour_us;
+    ck_assert_int_eq(write_directly(1, slot, BASE_SLICE_LIT("old"), hour_us + 1000000, false),
+                     BASE_OK);
+
+    ck_assert_uint_eq(insist(LEADER, make_commit())->state.tip.sequence, 2);
+    ck_assert_int_gt(get_leader(LEADER)->rows[slot].ts_us, future_us + 1000000);
+    tear_down();
+}
+
+static char logged[4096];
+
+static void append_line(struct base_log *log, enum base_log_level level, const char *text)
+{
+    (void)log;
+    (void)level;
+    snprintf(logged + strlen(logged), sizeof logged - strlen(logged), "%s\n", text);
+}
+
+TEST(the_debug_log_shows_why_a_ballot_was_replaced_and_omits_the_rounds)
+{
+    static const char *const lines[] = {"database wt: standing ballot",
+                                        "is broken: a write has bypassed Paxos", "ready -> none",
+                                        "none -> acquiring", "acquiring -> ready"};
+    static struct base_log log;
+    set_up(3);
+    base_log_init(&log, BASE_LOG_DEBUG, append_line);
+    w.nodes[LEADER].repl->ports.log = &log;
+    ck_assert_int_eq(commit_directly(1, false), BASE_OK);
+    insist(LEADER, make_await(1));
+
+    const char *at = logged;
+    for (size_t i = 0; i < BASE_COUNT(lines); i++)
+        ck_assert_msg((at = strstr(at, lines[i])), "no \"%s\" in: %s", lines[i], logged);
+    ck_assert_ptr_null(strstr(logged, "writing"));
     tear_down();
 }
 
