@@ -186,7 +186,7 @@ static void answer_reads(struct repli_leader *leader)
     const bool is_granting = repli_leader_draft(leader, NULL) && is_next_different(leader);
     FOREACH_REQUEST (r, leader) {
         const bool awaits = r->body.kind == MODEL_DB_AWAIT;
-        if (r->body.kind > MODEL_DB_AWAIT || r->body.kind == MODEL_DB_WATCH ||
+        if (repli_leader_is_write(r) || r->body.kind == MODEL_DB_WATCH ||
             !is_current_for(leader, r))
             continue;
 
@@ -206,7 +206,7 @@ static void serve_requests(struct repli_leader *leader)
     BASE_ASSERT(can_serve(leader) && !leader->writing); /* invariant 1 */
     answer_reads(leader);
     FOREACH_REQUEST (r, leader) {
-        if (r->body.kind > MODEL_DB_AWAIT)
+        if (repli_leader_is_write(r))
             try_write(leader, r);
         if (leader->standing->round_count != round_count || !can_serve(leader))
             return;
@@ -277,7 +277,7 @@ static void seek_ballot(struct repli_leader *leader)
             repli_leader_forward(leader->repl, r, (size_t)other);
         } else if (r->body.kind == MODEL_DB_WATCH) {
             reply(leader, r);
-        } else if (r->body.kind < MODEL_DB_AWAIT && is_taken) {
+        } else if (repli_leader_is_read(r) && is_taken) {
             decline(leader, r);
         }
     }
@@ -302,10 +302,11 @@ static void step_once(struct repli_leader *leader)
     const bool is_between_writes =
         standing->phase == REPLI_STANDING_READY || standing->phase == REPLI_STANDING_RENEWING;
     leader->now_ns = repli_uptime(leader->repl);
-    leader->wake_ns = leader->used_ns + IDLE_NS > leader->now_ns ? leader->used_ns + IDLE_NS
-                                                                 : leader->now_ns + RENEWAL_NS;
+    const uint64_t idle_ns = leader->used_ns + IDLE_NS;
+    leader->wake_ns = idle_ns > leader->now_ns ? idle_ns : leader->now_ns + RENEWAL_NS;
     repli_leader_expire_leases(leader);
     repli_leader_choose_lease(leader);
+
     if (!leader->table)
         refuse_all(leader, BASE_E_UNAVAILABLE, "the node has stopped leading the database; retry");
 
@@ -431,7 +432,7 @@ static bool exceeds_share(const struct repli_leader *leader, uint64_t client)
 {
     size_t count = 0;
     FOREACH_REQUEST (r, leader)
-        count += r->body.kind < MODEL_DB_AWAIT && r->call->client == client;
+        count += repli_leader_is_read(r) && r->call->client == client;
     return count > 2 * REPLI_LEADER_SHARE_MAX;
 }
 
@@ -446,7 +447,7 @@ void repli_leader_serve(struct repli_leader *leader, struct repli_leader_request
     repli_leader_end_lease(leader, r->body.ended_lease);
     repli_leader_note_reader(leader, r);
     repli_leader_note_writer(leader, r);
-    if (r->body.kind < MODEL_DB_AWAIT && exceeds_share(leader, r->call->client))
+    if (repli_leader_is_read(r) && exceeds_share(leader, r->call->client))
         decline(leader, r);
     step(leader);
 }

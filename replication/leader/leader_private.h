@@ -57,6 +57,18 @@ struct repli_leader_request {
 };
 TAILQ_HEAD(repli_leader_requests, repli_leader_request);
 
+/* Returns true for a READ, a WATCH or a LIST, which neither wait for the turn nor write. */
+static inline bool repli_leader_is_read(const struct repli_leader_request *r)
+{
+    return r->body.kind < MODEL_DB_AWAIT;
+}
+
+/* Returns true for a request that asks the leader to change a register. An AWAIT is neither. */
+static inline bool repli_leader_is_write(const struct repli_leader_request *r)
+{
+    return r->body.kind == MODEL_DB_LEAVE || r->body.kind == MODEL_DB_SWAP;
+}
+
 /* A connection that has recently asked for the turn or used it. */
 struct repli_writer {
     struct model_db_ticket ticket; /* its earlier tickets are over */
@@ -112,10 +124,10 @@ struct repli_leader {
     /* While this node forwards requests, it checks that it can reach their leader. */
     struct repli_call probe;
     uint64_t next_probe_ns; /* UINT64_MAX while one is in flight */
-    struct base_uuid
-        unreachable; /* has failed a probe, and gets no requests until the time below */
+    /* This member has failed a probe, and gets no requests until that time. */
+    struct base_uuid unreachable;
     uint64_t unreachable_until_ns;
-    bool has_led;
+    bool has_led; /* it has acquired a ballot at some time */
 
     /* The latest commits have all come from the data centre of this replica, which is not the
      * leader's. */

@@ -52,7 +52,7 @@ void repli_leader_note_reader(struct repli_leader *leader, struct repli_leader_r
 {
     const uint64_t trip_ns =
         r->body.waited_ns < MODEL_DB_LEASE_NS_MAX ? r->body.waited_ns : MODEL_DB_LEASE_NS_MAX;
-    if (r->body.kind > MODEL_DB_WATCH || !r->body.lease ||
+    if ((r->body.kind != MODEL_DB_READ && r->body.kind != MODEL_DB_WATCH) || !r->body.lease ||
         (leader->now_ns < leader->reach_until_ns && trip_ns < leader->reach_ns / 4 * 3))
         return;
 
@@ -123,7 +123,7 @@ uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_lead
         return 0;
 
     /* Invariant 2. A lease is recalled before its ballot is released, so it can only grow. */
-    BASE_ASSERT(leader->standing->phase > REPLI_STANDING_ACQUIRING && lease->until_ns <= until_ns);
+    BASE_ASSERT(repli_standing_has_ballot(leader->standing->phase) && lease->until_ns <= until_ns);
     lease->until_ns = until_ns;
     if (lease->length_ns < until_ns - leader->now_ns)
         lease->length_ns = until_ns - leader->now_ns;

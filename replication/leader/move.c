@@ -58,7 +58,7 @@ static uint64_t get_following_ns(const struct repli_leader *leader,
         return r->hops < REPLI_LEADER_HOPS_MAX && repl_is_alive(leader->repl, successor)
                    ? REPLI_STANDING_IDLE_NS
                    : 0;
-    return r->body.kind < MODEL_DB_AWAIT ? FOLLOWING_NS : MODEL_DB_LEASE_NS;
+    return repli_leader_is_read(r) ? FOLLOWING_NS : MODEL_DB_LEASE_NS;
 }
 
 int repli_leader_find_preferred(struct repli_leader *leader, const struct repli_leader_request *r)

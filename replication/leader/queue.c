@@ -62,7 +62,7 @@ void repli_leader_note_writer(struct repli_leader *leader, const struct repli_le
 {
     const struct model_db_ticket *ticket = &r->body.ticket;
     struct repli_writer *old = find_writer(leader, ticket->connection);
-    if (r->body.kind < MODEL_DB_AWAIT || !ticket->connection ||
+    if (repli_leader_is_read(r) || !ticket->connection ||
         (old && old->ticket.serial > ticket->serial))
         return;
 

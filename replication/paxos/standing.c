@@ -66,7 +66,7 @@ struct base_slice repli_standing_get_database(const struct repl *repl, struct ba
 static void set_phase(struct standing *s, enum repli_standing_phase to)
 {
     const enum repli_standing_phase from = s->shared.phase;
-    const bool keeps_ballot = from >= REPLI_STANDING_READY && to >= REPLI_STANDING_READY;
+    const bool keeps_ballot = repli_standing_has_ballot(from) && repli_standing_has_ballot(to);
     BASE_ASSERT(phases[from].next & 1u << to);
     BASE_ASSERT(keeps_ballot || !s->shared.lease_until_ns); /* invariant 3 */
 

@@ -38,6 +38,11 @@ enum repli_standing_phase {
     REPLI_STANDING_WRITING,   /* a CHAIN is in flight, which is an ACCEPT and the next PREPARE */
 };
 
+static inline bool repli_standing_has_ballot(enum repli_standing_phase phase)
+{
+    return phase != REPLI_STANDING_NONE && phase != REPLI_STANDING_ACQUIRING;
+}
+
 /* The owner sets the first four members and reads the others. Times are from repli_uptime(). */
 struct repli_standing {
     /* Reports the end of a phase, possibly before the function that began it has returned. After
@@ -46,7 +51,7 @@ struct repli_standing {
     void (*done)(struct repl *repl, void *ctx, enum repli_standing_phase phase,
                  const struct base_err *result, struct base_slice rows);
     void *ctx;
-    struct repli_timer *wake; /* is armed by each vote, and when someone else appears */
+    struct repli_timer *wake; /* is armed by each vote, and when another proposer appears */
     /* The length of the lease for which the next round asks, in whole milliseconds from
      * MODEL_DB_LEASE_NS to model_db_get_longest_lease_ns(). More than the former needs
      * REPL_FEATURE_FORWARDING. */
@@ -80,8 +85,9 @@ struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid ta
 /* The phase must be NONE, unless the module is closing. Does not release a lease. */
 void repli_standing_free(struct repl *repl, struct repli_standing *s);
 
-/* Obtains a ballot and reads the rows with the `count` (at least 1) clustering keys, after completing
- * any open value. It writes nothing else. The keys are copied. The phase must be NONE. */
+/* Obtains a ballot and reads the rows with the `count` (at least 1) clustering keys, after
+ * completing any open value. It writes nothing else. The keys are copied. The phase must be
+ * NONE. */
 void repli_standing_acquire(struct repl *repl, struct repli_standing *s,
                             const struct base_slice *ckeys, size_t count);
 /* Proposes a mutation, or only confirms the ballot if that is empty. Both renew the lease. The
