@@ -78,7 +78,8 @@ void repl_count_write(struct repl *repl, int rc, bool is_conditional, uint64_t e
 void repli_count_write_result(struct repl *repl, int rc, struct base_histogram *latency,
                               uint64_t started_ns)
 {
-    repl_count_write(repl, rc, latency != &repl->stats.write_latency, repl->now_ns - started_ns);
+    repl_count_write(repl, rc, latency != &repl->stats.write_latency,
+                     repli_precise_now(repl) - started_ns);
     BASE_ASSERT(repl->client_requests > 0);
     repl->client_requests--;
 }

@@ -114,7 +114,7 @@ void repli_txn_respond(struct repli_txn *t, int rc)
     if (t->parts[0].round.placement)
         client->outcome.consistency = t->parts[0].round.serial.consistency;
 
-    const uint64_t elapsed_ns = t->uncounted_ns + repli_now(t->repl) - t->started_ns;
+    const uint64_t elapsed_ns = t->uncounted_ns + repli_precise_now(t->repl) - t->started_ns;
     t->uncounted_ns = t->phase == PHASE_PAUSED ? elapsed_ns + 1 : 0;
     if (!t->uncounted_ns && !(rc == BASE_E_UNAVAILABLE && repl_is_optional_hold(client->spec)))
         repl_count_write(t->repl, rc, true, elapsed_ns);

@@ -88,7 +88,7 @@ static bool is_client_read(const struct repl_read *read)
 static void record_outcome_stats(struct repl *repl, const struct read_state *s, int rc)
 {
     struct repl_stats *stats = &repl->stats;
-    uint64_t us = (repli_now(repl) - s->began_ns) / 1000;
+    uint64_t us = (repli_precise_now(repl) - s->began_ns) / 1000;
     base_histogram_add(is_range(s) ? &stats->range_latency : &stats->read_latency, us);
     repl->served_ns = repli_now(repl);
     repli_record_read_latency(repl, s->read->cmd, s->began_ns);

@@ -189,7 +189,7 @@ static void count_completed_write(struct repl *repl, const struct repli_write_op
                                   const struct repl_write *write)
 {
     if (!op->is_counter_leader) /* the coordinator of a counter update counts it */
-        repl_count_write(repl, write->outcome.rc, false, repli_now(repl) - op->started_ns);
+        repl_count_write(repl, write->outcome.rc, false, repli_precise_now(repl) - op->started_ns);
     if (!op->is_committed)
         repli_record_write_latency(repl, &write->spec, op->started_ns);
 
