@@ -49,7 +49,7 @@ static int run_step(struct backup_source *s, const char *step, const char *flag,
 
 /* Leaves out the members that do not respond promptly, before they can make others hold their
  * writes in vain. Ending the checkpoint serves as the probe: it opens the connection, tests the
- * credential and the release, and cleans up after a failed attempt. */
+ * credential, and cleans up after a failed attempt. */
 static int probe_members(struct backup_source *s, struct base_err *err)
 {
     BASE_TRY(run_step(s, "end", NULL, PROBE_TIMEOUT_MS, err));
@@ -150,8 +150,6 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
         m->timeout_count += m->rc == BASE_E_TIMEOUT;
         m->busy_count += m->rc == BASE_E_BUSY;
         m->has_begun = m->has_begun || !m->is_left_out;
-        if (!m->is_left_out && base_json_member(base_buf_view(&m->response), "usage").len > 0)
-            base_err_set(&m->err, m->rc, "its release cannot be followed; upgrade it");
     }
     BASE_TRY(rc);
 
