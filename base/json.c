@@ -4,6 +4,9 @@
  * Invariant: between tokens, `next` points to whitespace or to the first byte of a token. */
 #include "base/json.h"
 
+#include <errno.h>
+#include <stdlib.h>
+
 #include "base/hex.h"
 
 enum expect { VALUE, VALUE_OR_END, KEY, KEY_OR_END, COMMA_OR_END, DONE };
@@ -366,4 +369,17 @@ struct base_slice base_json_member(struct base_slice json, const char *key)
         if (walk.key.text.data && base_slice_equal(walk.key.text, base_slice_str(key)))
             return walk.value;
     return (struct base_slice){0};
+}
+
+uint64_t base_json_get_u64(struct base_slice json, const char *key, uint64_t fallback)
+{
+    const struct base_slice value = base_json_member(json, key);
+    char text[24] = "", *end;
+    if (value.len == 0 || value.len >= sizeof text || value.data[0] == '-')
+        return fallback;
+
+    memcpy(text, value.data, value.len);
+    errno = 0;
+    const uint64_t number = strtoull(text, &end, 10);
+    return *end || errno ? fallback : number;
 }

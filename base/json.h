@@ -2,7 +2,11 @@
  * precision is lost.
  *
  * The reader is a pull parser for untrusted input. It neither recurses nor allocates, and limits
- * nesting to BASE_JSON_DEPTH_MAX. It accepts exactly RFC 8259, and strings must be valid UTF-8. */
+ * nesting to BASE_JSON_DEPTH_MAX. It accepts exactly RFC 8259, and strings must be valid UTF-8.
+ *
+ * A library that builds a tree, such as Jansson, cannot replace it. CQL's varint and decimal need
+ * numbers of any precision, and the checksum and signature of a backup cover the original bytes of
+ * one member of its manifest. */
 #ifndef BASE_JSON_H
 #define BASE_JSON_H
 
@@ -68,6 +72,9 @@ BASE_MUST int base_json_walk_next(struct base_json_walk *walk, bool *more, struc
 /* Returns the JSON text of the member `key`, or an empty slice if it is absent or `json` is not a
  * valid object. */
 struct base_slice base_json_member(struct base_slice json, const char *key);
+/* Returns the member `key` of the object `json` if it is an integer from 0 to UINT64_MAX, written
+ * without a sign, a fraction or an exponent. Otherwise it returns `fallback`. */
+uint64_t base_json_get_u64(struct base_slice json, const char *key, uint64_t fallback);
 
 /* Appends `text` as a quoted, escaped string. Invalid UTF-8 bytes become U+FFFD. */
 BASE_MUST int base_json_put_string(struct base_buf *out, struct base_slice text);

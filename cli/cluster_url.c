@@ -50,7 +50,6 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
         driver_close(&c);
     } else {
         struct base_buf url, json = {0};
-        char digits[8];
         struct cli_options probe = *o;
         probe.ssl = location.tls; /* --ssl may concern only the other port */
         base_buf_init_in_arena(&url, &arena, 256);
@@ -59,9 +58,7 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
                  : cli_send_request(
                        o, &(struct cli_request){(char *)url.data, .timeout_ms = PROBE_TIMEOUT_MS},
                        &json, err);
-        const struct base_slice value = base_json_member(base_buf_view(&json), "native_port");
-        if (value.len && snprintf(digits, sizeof digits, "%.*s", BASE_SLICE_ARG(value)) > 0)
-            *port = (uint16_t)atoi(digits);
+        *port = (uint16_t)base_json_get_u64(base_buf_view(&json), "native_port", *port);
         base_buf_fini(&json);
     }
 

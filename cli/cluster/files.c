@@ -103,16 +103,6 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
     return rc;
 }
 
-/* Returns the integer member `key` of a JSON object, or 0 if it is missing. */
-static uint64_t get_u64(struct base_slice json, const char *key)
-{
-    struct base_slice value = base_json_member(json, key);
-    char text[24] = "";
-    if (value.len && value.len < sizeof text)
-        memcpy(text, value.data, value.len);
-    return strtoull(text, NULL, 10);
-}
-
 /* Copies the string member `key` of a JSON object to `out`. Returns false if it is missing, empty
  * or too long, or contains a NUL. */
 static bool get_str(struct base_slice json, const char *key, char *out, size_t size)
@@ -145,15 +135,15 @@ static int parse_cluster(struct cli_cluster *cluster, struct base_slice json, co
     struct base_json_walk walk;
     bool more = false;
 
-    uint64_t port = get_u64(json, "port");
-    if (get_u64(json, "ringlet_cluster") != 1 || port == 0 || port > 65535 ||
+    uint64_t port = base_json_get_u64(json, "port", 0);
+    if (base_json_get_u64(json, "ringlet_cluster", 0) != 1 || port == 0 || port > 65535 ||
         !get_str(json, "name", cluster->name, sizeof cluster->name))
         return base_err_set(err, BASE_E_INVALID,
                             "%s is not a valid cluster file (as written by ringlet cluster create)",
                             path);
 
     cluster->port = (unsigned short)port;
-    cluster->rf = (unsigned)get_u64(json, "rf");
+    cluster->rf = (unsigned)base_json_get_u64(json, "rf", 0);
     get_str(json, "settings", cluster->settings, sizeof cluster->settings); /* "" if absent */
 
     cluster->node_count = 0;

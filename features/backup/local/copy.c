@@ -174,14 +174,6 @@ static void end_checkpoint(struct backup_store_copy *c, const char *flag)
     c->checkpoint[0] = 0;
 }
 
-/* Returns the unsigned number that is the member `key` of a JSON object, or 0. */
-static uint64_t get_number(struct base_slice object, const char *key)
-{
-    char digits[24];
-    snprintf(digits, sizeof digits, "%.*s", BASE_SLICE_ARG(base_json_member(object, key)));
-    return strtoull(digits, NULL, 10);
-}
-
 /* Returns INVALID if a restore has not finished loading one of the store's tables. */
 static int check_tables_complete(const struct backup_store_copy *c, struct base_err *err)
 {
@@ -209,7 +201,7 @@ int backup_store_copy_begin(struct backup_store_copy *c, uint64_t *epoch, struct
     BASE_TRY(node_remove_tree(c->staged_file, err));
     BASE_TRY(node_remove_tree(c->staged_dir, err));
     BASE_TRY(run_step(c, "begin", NULL, err));
-    *epoch = get_number(base_buf_view(&c->response), "epoch");
+    *epoch = base_json_get_u64(base_buf_view(&c->response), "epoch", 0);
     return BASE_OK;
 }
 
@@ -371,7 +363,7 @@ static int copy_file(struct backup_store_copy *c, const char *source_dir,
                           err);
 
     const bool is_sstable = lsm_verifier_accepts_path(base_buf_view(&name));
-    if (rc == BASE_OK && (rc = copy_contents(c, from, to, get_number(description, "size"),
+    if (rc == BASE_OK && (rc = copy_contents(c, from, to, base_json_get_u64(description, "size", 0),
                                              is_sstable, err)) != BASE_OK)
         base_err_wrap(err, rc, "copy %.*s", BASE_SLICE_ARG(base_buf_view(&name)));
 
@@ -401,7 +393,7 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
     char source_dir[PATH_SIZE];
     struct base_json_walk files;
     bool more;
-    if (get_number(description, "members") > 1)
+    if (base_json_get_u64(description, "members", 0) > 1)
         return base_err_set(err, BASE_E_INVALID,
                             "the store is a member of a cluster and has only a part of its data; "
                             "use `ringlet backup create URL DEST`");
@@ -412,7 +404,7 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
     base_json_walk_begin(&files, base_json_member(description, "files"));
     while (rc == BASE_OK && (rc = base_json_walk_next(&files, &more, err)) == BASE_OK && more) {
         rc = copy_file(c, source_dir, files.value, err);
-        *size_bytes += get_number(files.value, "size");
+        *size_bytes += base_json_get_u64(files.value, "size", 0);
     }
     return rc == BASE_OK ? for_each_directory(c, base_fs_sync_dir, err) : rc;
 }

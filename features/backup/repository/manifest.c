@@ -59,16 +59,12 @@ static const char *get_text(struct decoder *d, struct base_slice object, const c
     return copy ? copy : "";
 }
 
+/* Returns an integer member from 0 to `max`. */
 static uint64_t get_number(struct decoder *d, struct base_slice object, const char *key,
                            uint64_t max)
 {
-    const struct base_slice digits = base_json_member(object, key);
-    uint64_t value = 0;
-    check_member(d, digits.len > 0 && digits.len <= 19, key);
-    for (size_t i = 0; d->rc == BASE_OK && i < digits.len; i++) {
-        check_member(d, digits.data[i] >= '0' && digits.data[i] <= '9', key);
-        value = value * 10 + (digits.data[i] & 0xfu);
-    }
+    BASE_ASSERT(max < UINT64_MAX);
+    const uint64_t value = base_json_get_u64(object, key, UINT64_MAX);
     check_member(d, value <= max, key);
     return d->rc == BASE_OK ? value : 0;
 }

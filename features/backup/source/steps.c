@@ -95,14 +95,10 @@ static int check_step(struct backup_source *s, bool retries_timeouts, struct bas
     return rc;
 }
 
-/* Returns a number in the member's last response, or 0. */
+/* Returns a number in the member's last response, or 0 if it has none or is left out. */
 static uint64_t get_number(const struct backup_member *m, const char *key)
 {
-    const struct base_slice digits = base_json_member(base_buf_view(&m->response), key);
-    uint64_t number = 0;
-    for (size_t i = 0; !m->is_left_out && i < digits.len; i++)
-        number = 10 * number + (digits.data[i] & 0xfu);
-    return number;
+    return m->is_left_out ? 0 : base_json_get_u64(base_buf_view(&m->response), key, 0);
 }
 
 /* Waits until all probed members accept a hold. Trying earlier would use up the allowance of those

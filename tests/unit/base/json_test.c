@@ -118,6 +118,28 @@ TEST(values_and_members)
     base_buf_fini(&out);
 }
 
+TEST(unsigned_members)
+{
+    static const struct {
+        const char *json;
+        uint64_t expected;
+    } cases[] = {{"{\"n\": 0}", 0},
+                 {"{\"m\": {\"n\": 1}, \"n\": 9007199254740993}", 9007199254740993},
+                 {"{\"n\": 18446744073709551615}", UINT64_MAX},
+                 {"{\"n\": 18446744073709551616}", 7},
+                 {"{\"n\": 100000000000000000000000000}", 7},
+                 {"{\"n\": -1}", 7},
+                 {"{\"n\": 1.5}", 7},
+                 {"{\"n\": 1e3}", 7},
+                 {"{\"n\": \"1\"}", 7},
+                 {"{\"n\": null}", 7},
+                 {"{\"m\": 1}", 7},
+                 {"[1]", 7}};
+    for (size_t i = 0; i < BASE_COUNT(cases); i++)
+        ck_assert_msg(base_json_get_u64(base_slice_str(cases[i].json), "n", 7) == cases[i].expected,
+                      "%s", cases[i].json);
+}
+
 TEST(writer)
 {
     struct base_buf out;
