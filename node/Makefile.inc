@@ -144,6 +144,8 @@ libnode_la_SOURCES = \
 	node/os/guarded_fs.c \
 	node/os/guarded_fs.h \
 	node/os/host.h \
+	node/os/latch.c \
+	node/os/latch.h \
 	node/os/memory.c \
 	node/os/os.h \
 	node/os/pager.c \

@@ -2,9 +2,7 @@
  * recovery lets the surviving members continue without them
  * (replication/metadata/quorum_recovery.c). This file starts the recovery and reports the data that
  * is lost. */
-#include <stdatomic.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "features/admin/admin_private.h"
 #include "features/admin/render/render.h"
@@ -12,15 +10,16 @@
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
+#include "node/os/latch.h"
 #include "replication/replication.h"
 
-enum { POLL_NS = 5 * 1000 * 1000, NAMED_HOSTS_MAX = 256 };
+enum { NAMED_HOSTS_MAX = 256 };
 
 struct recover_call {
     struct repl_quorum_recovery quorum_recovery;
     /* the host ids from the command line: the members expected to be lost */
     struct base_uuid named_hosts[NAMED_HOSTS_MAX];
-    atomic_bool is_done; /* set on the event loop's thread when the recovery has ended */
+    struct node_latch done; /* the event loop counts it down when the recovery has ended */
 };
 
 /* The data loss report. */
@@ -92,7 +91,7 @@ static int parse_arguments(struct admini_call *call, struct recover_call *r)
 
 static void on_recovery_done(struct repl_quorum_recovery *quorum_recovery)
 {
-    atomic_store(&((struct recover_call *)quorum_recovery->ctx)->is_done, true);
+    node_latch_count_down(&((struct recover_call *)quorum_recovery->ctx)->done, 1);
 }
 
 static void start_recovery(void *ctx, struct repl *repl)
@@ -127,13 +126,16 @@ static int mark_databases(struct admini_call *call)
 int admini_recover(struct admini_call *call)
 {
     struct recover_call r = {.quorum_recovery = {.done = on_recovery_done, .ctx = &r}};
-    atomic_init(&r.is_done, false);
     BASE_TRY(admini_read_ring(call));
     BASE_TRY(parse_arguments(call, &r));
-    BASE_TRY(node_run_on_loop(call->node, start_recovery, &r, call->err));
-    /* Stopping the node also ends the recovery, so this loop terminates. */
-    while (!atomic_load(&r.is_done))
-        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+
+    node_latch_init(&r.done, 1);
+    const int start_rc = node_run_on_loop(call->node, start_recovery, &r, call->err);
+    if (start_rc == BASE_OK) /* Stopping the node also ends the recovery. */
+        node_latch_wait(&r.done, NODE_LATCH_FOREVER);
+    node_latch_fini(&r.done);
+    BASE_TRY(start_rc);
+
     const int rc = r.quorum_recovery.outcome.rc;
     if (rc != BASE_OK)
         base_err_set(call->err, rc, "%s", r.quorum_recovery.outcome.err.text);

@@ -1,19 +1,17 @@
 /* nodetool repair, rebuild and repair_admin. The jobs themselves are in replication/repair/. This
  * file parses the arguments, starts a job and waits for it to finish. */
 #include <errno.h>
-#include <stdatomic.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "features/admin/admin_private.h"
 #include "features/admin/render/render.h"
 #include "node/cluster/service.h"
+#include "node/os/latch.h"
 #include "replication/repair/rebuild.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 
 enum {
-    POLL_NS = 5 * 1000 * 1000,
     TABLES_MAX = 14,
     /* Both limits follow from the HTTP API's limit on arguments. */ DCS_MAX = 7
 };
@@ -29,7 +27,7 @@ struct repair_call {
     bool local_dc;             /* -local was given */
     /* storage for the name of this node's data centre, for -local */
     char own_dc[RING_NAME_LEN_MAX];
-    atomic_bool is_done; /* set on the event loop's thread when the repair has ended */
+    struct node_latch done; /* the event loop counts it down when the repair has ended */
 };
 
 /* Argument parsing. */
@@ -119,7 +117,7 @@ static int parse_arguments(struct admini_call *call, struct repair_call *r)
 
 static void repaired(struct repl_repair *repair)
 {
-    atomic_store(&((struct repair_call *)repair->ctx)->is_done, true);
+    node_latch_count_down(&((struct repair_call *)repair->ctx)->done, 1);
 }
 
 static void start_repair(void *ctx, struct repl *repl)
@@ -145,10 +143,14 @@ static int run_job(struct admini_call *call, struct repair_call *r, const char *
     const struct repl_repair *repair = &r->repair;
     r->repair.done = repaired;
     r->repair.ctx = r;
-    atomic_init(&r->is_done, false);
-    BASE_TRY(node_run_on_loop(call->node, start, r, call->err));
-    while (!atomic_load(&r->is_done)) /* Stopping the node ends all jobs. */
-        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+
+    node_latch_init(&r->done, 1);
+    const int start_rc = node_run_on_loop(call->node, start, r, call->err);
+    if (start_rc == BASE_OK) /* Stopping the node ends all jobs. */
+        node_latch_wait(&r->done, NODE_LATCH_FOREVER);
+    node_latch_fini(&r->done);
+    BASE_TRY(start_rc);
+
     if (repair->outcome.rc != BASE_OK && repair->ranges == 0)
         return base_err_set(call->err, repair->outcome.rc, "%s", repair->outcome.err.text);
     if (repair->outcome.rc != BASE_OK)

@@ -506,7 +506,9 @@ int driveri_refresh_schema(struct node *node, const struct node_session *session
             break;
         if (session && node_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
-        usleep(LOCK_SLEEP_US); /* another thread is checking */
+
+        /* Another thread is checking. This one polls, because nothing signals an interrupt. */
+        usleep(LOCK_SLEEP_US);
     }
 
     const int rc = check_schema_once(node, session, begun_ns, err);

@@ -2,7 +2,6 @@
  * threads take in order. Each thread has its own sessions. */
 #include <pthread.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "features/backup/copy/copy_private.h"
 #include "model/row/mutation.h"
@@ -10,20 +9,23 @@
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/core/parts.h"
+#include "node/os/latch.h"
 #include "node/os/testing.h"
 #include "node/serial/isolation.h"
 #include "node/session/sync.h"
 
 #define WRITE_BYTES ((size_t)256 << 10) /* flush above this many bytes */
 #define WRITE_ROWS 1000                 /* or at this many mutations */
-#define PROGRESS_INTERVAL_US 100000     /* interval between progress updates */
+#define PROGRESS_INTERVAL_NS 100000000  /* interval between progress updates */
 
-struct pool { /* state shared by the workers; `next` is the next part to take */
+/* The state that the workers share. They change only the atomic members of `copy`. */
+struct pool {
     struct backup_table_copy *copy;
-    pthread_mutex_t mutex;
-    unsigned next;
-    atomic_uint working; /* threads that have not finished */
-    int rc;              /* the first error */
+    struct node_latch working; /* counts the threads that have not finished */
+
+    pthread_mutex_t mutex; /* protects the members below, *err, and the session job->snapshot */
+    unsigned next;         /* the next part to take */
+    int rc;                /* the first error */
     struct base_err *err;
 };
 
@@ -179,6 +181,7 @@ static void finish_part(struct pool *pool, int rc, const struct base_err *err)
     struct backup_table_copy *copy = pool->copy;
     pthread_mutex_lock(&pool->mutex);
     if (rc == BASE_OK) {
+        BASE_ASSERT(copy->parts_done < pool->next);
         copy->parts_done++;
     } else if (pool->rc == BASE_OK) {
         pool->rc = rc;
@@ -207,7 +210,7 @@ static void *work(void *ctx)
     }
 
     close_worker(&w);
-    pool->working--;
+    node_latch_count_down(&pool->working, 1);
     return NULL;
 }
 
@@ -216,11 +219,10 @@ static void wait_for_workers(struct pool *pool)
 {
     const struct backup_table_copy *copy = pool->copy;
     const int64_t began_us = node_wall_us();
-    for (unsigned working = 1; working;) {
-        usleep(PROGRESS_INTERVAL_US);
-        working = pool->working;
+    for (bool is_done = false; !is_done;) {
+        is_done = node_latch_wait(&pool->working, PROGRESS_INTERVAL_NS);
         if (copy->job->on_progress)
-            copy->job->on_progress(copy, (double)(node_wall_us() - began_us) / 1e6, !working);
+            copy->job->on_progress(copy, (double)(node_wall_us() - began_us) / 1e6, is_done);
     }
 }
 
@@ -238,18 +240,20 @@ int backupi_copy_parts(struct backup_table_copy *copy, struct base_err *err)
         copy->caveats[i] = 0;
 
     /* The copy proceeds with fewer threads if some cannot be started. */
-    pool.working = copy->job->jobs;
+    node_latch_init(&pool.working, copy->job->jobs);
     int errnum = 0;
     while (count < copy->job->jobs &&
            (errnum = pthread_create(&threads[count], NULL, work, &pool)) == 0)
         count++;
-    pool.working -= copy->job->jobs - count;
-    if (count == 0)
-        return node_report_thread_failure("copy", errnum, err);
+    node_latch_count_down(&pool.working, copy->job->jobs - count);
 
     wait_for_workers(&pool);
-    while (count)
-        pthread_join(threads[--count], NULL);
+    for (unsigned i = 0; i < count; i++)
+        pthread_join(threads[i], NULL);
+    node_latch_fini(&pool.working);
+
+    if (count == 0)
+        return node_report_thread_failure("copy", errnum, err);
     if (pool.rc == BASE_OK && copy->job->is_interrupted(copy->job->ctx))
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     return pool.rc;

@@ -2,8 +2,6 @@
 #ifndef FEATURES_BACKUP_REPOSITORY_BACKUP_PRIVATE_H
 #define FEATURES_BACKUP_REPOSITORY_BACKUP_PRIVATE_H
 
-#include <pthread.h>
-
 #include "features/backup/repository/repository.h"
 
 #define BACKUPI_MANIFESTS_PREFIX "backups/"
@@ -83,13 +81,11 @@ BASE_MUST int backupi_manifest_decode(struct base_slice text, const struct backu
 BASE_MUST int backupi_checkpoint_decode(struct base_slice text, struct backup_set *backup,
                                         struct backup_node *node, struct base_err *err);
 
-/* Locks and threads (lock.c). */
+/* Locks (lock.c). */
 
 /* Returns TIMEOUT if another process could soon consider the lock expired, or ever could have. */
 BASE_MUST int backupi_lock_check(struct backup_lock *lock, struct base_err *err);
 /* Returns when the lock was acquired, in seconds since 1970 by the store's clock. */
 int64_t backupi_lock_get_time_s(const struct backup_lock *lock);
-/* Initializes a condition variable whose timeouts refer to CLOCK_MONOTONIC. */
-void backupi_init_monotonic_cond(pthread_cond_t *cond);
 
 #endif

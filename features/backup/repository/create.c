@@ -20,6 +20,7 @@
 #include "features/backup/repository/backup_private.h"
 #include "lsm/inspect/checksums.h"
 #include "node/os/host.h"
+#include "node/os/latch.h"
 #include "ring/members.h"
 
 #define ID_TIME_FORMAT "%Y%m%d-%H%M%S-"
@@ -166,12 +167,15 @@ struct transfer {
     bool has_sidecar; /* file->checksum is already known */
 };
 
+/* A node is dropped from the backup if one of its files cannot be read. */
 struct node_state {
     atomic_bool is_dropped;
     struct base_err cause; /* if it is dropped */
     uint64_t reused_bytes;
 };
 
+/* The state of backup_write(). While the workers run, the members up to `transfer_capacity` are
+ * constant. A worker owns the transfer that it takes, and sets the checksum of that file. */
 struct copier {
     struct backup_objects *store;
     struct backup_set *backup;
@@ -180,14 +184,17 @@ struct copier {
     struct transfer *transfers;
     size_t transfer_count, transfer_capacity;
     atomic_size_t next_transfer;
+    struct node_latch running; /* counts the workers that have not finished */
+
+    /* Protects the members below, and `is_dropped` and `cause` of the nodes. The two atomic flags
+     * may be read without it. */
+    pthread_mutex_t mutex;
     atomic_bool has_failed;
-    pthread_mutex_t mutex; /* protects the members below, and the dropping of nodes */
-    pthread_cond_t finished;
-    size_t running_count;
     struct backup_set remaining; /* a shallow copy of the backup without the dropped nodes */
     struct base_err err;
 };
 
+/* One thread of a copier. Only that thread changes the members below `thread`. */
 struct worker {
     struct copier *copier;
     size_t index;
@@ -336,12 +343,14 @@ static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
     BASE_ASSERT(!c->nodes[index].is_dropped);
     if (c->remaining.node_count == 1)
         return false;
+
     base_err_copy(&c->nodes[index].cause, cause);
     c->nodes[index].is_dropped = true;
     c->remaining.node_count = 0;
     for (size_t i = 0; i < c->backup->node_count; i++)
         if (!c->nodes[i].is_dropped)
             c->remaining.nodes[c->remaining.node_count++] = c->backup->nodes[i];
+
     const int rc = check_coverage(&c->remaining, c->copy, &coverage);
     if (rc != BASE_OK)
         base_err_set(cause, rc, "%s; %s", base_err_text(cause), coverage.text);
@@ -370,10 +379,7 @@ static void *run_worker(void *ctx)
         pthread_mutex_unlock(&c->mutex);
     }
 
-    pthread_mutex_lock(&c->mutex);
-    c->running_count--;
-    pthread_cond_signal(&c->finished);
-    pthread_mutex_unlock(&c->mutex);
+    node_latch_count_down(&c->running, 1);
     return NULL;
 }
 
@@ -395,7 +401,7 @@ static int run_workers(struct copier *c, struct base_err *err)
     size_t count = 0;
     int rc = BASE_OK;
 
-    pthread_mutex_lock(&c->mutex);
+    node_latch_init(&c->running, wanted_count);
     while (rc == BASE_OK && count < wanted_count) {
         struct worker *w = &workers[count];
         *w = (struct worker){.copier = c, .index = count, .hash = XXH3_createState()};
@@ -407,23 +413,19 @@ static int run_workers(struct copier *c, struct base_err *err)
         else
             XXH3_freeState(w->hash);
     }
+    node_latch_count_down(&c->running, wanted_count - count);
 
     /* The wait ends at least once a second, so that `tick` runs regularly. */
-    for (c->running_count = count; c->running_count > 0;) {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec++;
-        pthread_cond_timedwait(&c->finished, &c->mutex, &until);
-        pthread_mutex_unlock(&c->mutex);
+    for (bool is_done = count == 0; !is_done;) {
+        is_done = node_latch_wait(&c->running, UINT64_C(1000000000));
         c->copy->tick(c->copy->ctx);
-        pthread_mutex_lock(&c->mutex);
     }
-    pthread_mutex_unlock(&c->mutex);
 
     for (size_t i = 0; i < count; i++) {
         pthread_join(workers[i].thread, NULL);
         XXH3_freeState(workers[i].hash);
     }
+    node_latch_fini(&c->running);
 
     if (count == 0)
         return rc;
@@ -455,12 +457,14 @@ static int copy_files(struct copier *c, struct base_err *err)
     c->nodes = base_arena_zalloc(&b->arena, b->node_count * sizeof *c->nodes);
     if (!nodes || !c->nodes)
         return base_err_no_memory(err, "plan the backup");
+
     c->remaining = *b;
     c->remaining.nodes = memcpy(nodes, b->nodes, b->node_count * sizeof *nodes);
     for (size_t i = 0; i < b->node_count; i++)
         BASE_TRY(plan_node(c, i, &bytes, err));
     if (c->transfer_count > 0)
         qsort(c->transfers, c->transfer_count, sizeof *c->transfers, compare_transfers);
+
     c->copy->meter->expect(c->copy->meter, bytes);
     BASE_TRY(run_workers(c, err));
     finish_copy(c);
@@ -507,7 +511,7 @@ int backup_write(struct backup_objects *store, struct backup_lock *lock, struct 
     struct copier c = {.store = store, .backup = backup, .copy = copy};
     BASE_TRY(check_coverage(backup, copy, err));
     pthread_mutex_init(&c.mutex, NULL);
-    backupi_init_monotonic_cond(&c.finished);
+
     int rc = copy_files(&c, err);
     if (rc == BASE_OK)
         rc = mark_if_partial(store, backup, copy->complete_id, err);
@@ -515,8 +519,8 @@ int backup_write(struct backup_objects *store, struct backup_lock *lock, struct 
         rc = copy->check(copy->ctx, store, err);
     if (rc == BASE_OK)
         rc = write_manifest(store, lock, backup, err);
+
     free(c.transfers);
-    pthread_cond_destroy(&c.finished);
     pthread_mutex_destroy(&c.mutex);
     return rc;
 }

@@ -12,23 +12,26 @@
 #include "base/clock.h"
 #include "features/backup/repository/backup_private.h"
 #include "node/os/host.h"
+#include "node/os/latch.h"
 
+/* Other processes remove a lock that has not been written for LEASE_S. Its holder writes it every
+ * RENEW_S, and stops relying on it after TRUSTED_S without success. */
 enum { LEASE_S = 600, TRUSTED_S = LEASE_S / 2, RENEW_S = 60 };
 
 static const char *const kind_names[] = {
     [BACKUP_LOCK_CREATE] = "create", [BACKUP_LOCK_READ] = "read", [BACKUP_LOCK_PRUNE] = "prune"};
 
+/* A lease, which the thread `renewer` extends until the lock is released. Once that thread runs, it
+ * alone writes `renewed_s`, and the members above that are constant. */
 struct backup_lock {
     struct backup_objects *store;
     enum backup_lock_kind kind;
     uint64_t machine;
     char key[96];
-    _Atomic int64_t renewed_s; /* when the last successful write began, by read_clock_s() */
     int64_t acquired_s;        /* by the store's clock */
+    _Atomic int64_t renewed_s; /* when the last successful write began, by read_clock_s() */
     pthread_t renewer;
-    pthread_mutex_t mutex; /* protects is_released */
-    pthread_cond_t released;
-    bool is_released;
+    struct node_latch released;
 };
 
 /* Reads a monotonic clock that also runs while the machine is suspended. */
@@ -78,15 +81,8 @@ int64_t backupi_lock_get_time_s(const struct backup_lock *lock)
 static void *renew_lock(void *ctx)
 {
     struct backup_lock *lock = ctx;
-    pthread_mutex_lock(&lock->mutex);
-    while (!lock->is_released) {
-        struct timespec until;
-        clock_gettime(CLOCK_MONOTONIC, &until);
-        until.tv_sec += RENEW_S;
-        if (pthread_cond_timedwait(&lock->released, &lock->mutex, &until) == ETIMEDOUT)
-            (void)write_lock(lock, NULL); /* backupi_lock_check() reports lasting failures */
-    }
-    pthread_mutex_unlock(&lock->mutex);
+    while (!node_latch_wait(&lock->released, RENEW_S * UINT64_C(1000000000)))
+        (void)write_lock(lock, NULL); /* backupi_lock_check() reports lasting failures */
     return NULL;
 }
 
@@ -146,8 +142,7 @@ static int check_other_locks(struct backup_lock *lock, struct base_err *err)
 static void free_lock(struct backup_lock *lock)
 {
     (void)lock->store->ops->remove(lock->store, lock->key, NULL); /* otherwise it expires */
-    pthread_cond_destroy(&lock->released);
-    pthread_mutex_destroy(&lock->mutex);
+    node_latch_fini(&lock->released);
     free(lock);
 }
 
@@ -165,8 +160,7 @@ int backup_lock_acquire(struct backup_objects *store, enum backup_lock_kind kind
     lock->renewed_s = read_clock_s();
     snprintf(lock->key, sizeof lock->key, BACKUPI_LOCKS_PREFIX "%s.%016" PRIx64 ".%d.%016" PRIx64,
              kind_names[kind], lock->machine, (int)getpid(), base_random_u64(node_real_random()));
-    pthread_mutex_init(&lock->mutex, NULL);
-    backupi_init_monotonic_cond(&lock->released);
+    node_latch_init(&lock->released, 1);
 
     /* The lock is written before the others are checked, so that of two conflicting processes at
      * least one sees the other. */
@@ -188,24 +182,12 @@ void backup_lock_release(struct backup_lock *lock)
 {
     if (!lock)
         return;
-    pthread_mutex_lock(&lock->mutex);
-    lock->is_released = true;
-    pthread_cond_signal(&lock->released);
-    pthread_mutex_unlock(&lock->mutex);
+    node_latch_count_down(&lock->released, 1);
     pthread_join(lock->renewer, NULL);
     free_lock(lock);
 }
 
 /* Threads. */
-
-void backupi_init_monotonic_cond(pthread_cond_t *cond)
-{
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(cond, &attributes);
-    pthread_condattr_destroy(&attributes);
-}
 
 void backupi_run_workers(const char *name, void *(*run)(void *ctx), void *ctx)
 {
