@@ -1,16 +1,17 @@
 /* Tests the executor. Without these tests, a long compaction could delay a commit log sync, a
  * shutdown could silently lose a job, or an idle node could wake up needlessly. */
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/resource.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "node/os/latch.h"
 #include "node/os/os.h"
 #include "tests/lib/ck.h"
 
@@ -22,11 +23,6 @@ static void setup(void)
     ck_assert_int_eq(node_executor_open(&executor, &err), 0);
 }
 
-static void sleep_ms(int ms)
-{
-    nanosleep(&(struct timespec){ms / 1000, ms % 1000 * 1000000L}, NULL);
-}
-
 static uint64_t now_ns(void)
 {
     return base_clock_mono(node_real_clock()).ns;
@@ -36,7 +32,9 @@ struct counting_job {
     struct base_job job;
     int steps_wanted;
     enum base_step between; /* result of every step but the last */
-    int step_ms;
+    /* If they are not NULL, the first step counts `began` down, and then waits for `gate`. */
+    struct node_latch *began, *gate;
+    int nice;
     atomic_int steps, cancelled, done;
     _Atomic uint64_t last_ns;
 };
@@ -44,8 +42,11 @@ struct counting_job {
 static enum base_step counting_step(struct base_job *job)
 {
     struct counting_job *c = BASE_CONTAINER(job, struct counting_job, job);
-    if (c->step_ms)
-        sleep_ms(c->step_ms);
+    if (c->steps == 0 && c->began)
+        node_latch_count_down(c->began, 1);
+    if (c->steps == 0 && c->gate)
+        node_latch_wait(c->gate, NODE_LATCH_FOREVER);
+
     c->last_ns = now_ns();
     if (atomic_fetch_add(&c->steps, 1) + 1 < c->steps_wanted)
         return c->between;
@@ -95,21 +96,29 @@ TEST(runs_to_the_end)
 /* A busy queue does not delay the other queues, and jobs in the same queue alternate. */
 TEST(lanes_do_not_wait_for_each_other)
 {
-    struct counting_job slow = counting(BASE_LANE_COMPACT, 1000000),
+    struct counting_job slow = counting(BASE_LANE_COMPACT, INT_MAX),
                         quick = counting(BASE_LANE_COMPACT, 1);
     struct counting_job sync = counting(BASE_LANE_SYNC, 1), flush = counting(BASE_LANE_FLUSH, 1);
-    slow.step_ms = 10;
+    struct node_latch began, gate;
+    node_latch_init(slow.began = &began, 1);
+    node_latch_init(slow.gate = &gate, 1);
     base_executor_post(executor, &slow.job);
-    sleep_ms(20);
+    node_latch_wait(&began, NODE_LATCH_FOREVER);
+
     base_executor_post(executor, &sync.job);
     base_executor_post(executor, &flush.job);
     base_executor_post(executor, &quick.job);
     wait_done(&sync);
     wait_done(&flush);
+    ck_assert_int_eq(slow.steps + quick.steps, 0);
+
+    node_latch_count_down(&gate, 1);
     wait_done(&quick);
     ck_assert_int_eq(slow.done, 0);
     node_executor_close(executor);
     ck_assert_int_eq(slow.cancelled, 1);
+    node_latch_fini(&began);
+    node_latch_fini(&gate);
 }
 
 TEST(delays_are_kept)
@@ -143,11 +152,18 @@ TEST(idle_means_no_wakeups)
     base_executor_post(executor, &a.job);
     wait_done(&a);
     do {
-        sleep_ms(50);
+        base_executor_wait(executor, 10000000);
         node_executor_get_stats(executor, BASE_LANE_SYNC, &before);
     } while (before.pending); /* a job is pending until its step has returned */
     ck_assert(before.threads == 1);
-    sleep_ms(300);
+
+    /* A periodic wake-up shows only over an interval. The lane must sleep through that of another
+     * lane's timer, however long the machine takes for it. */
+    struct counting_job timer = counting(BASE_LANE_FLUSH, 1);
+    timer.job.delay_ns = 300000000;
+    base_executor_post(executor, &timer.job);
+    wait_done(&timer);
+
     node_executor_get_stats(executor, BASE_LANE_SYNC, &after);
     ck_assert_uint_eq(before.wakeups, after.wakeups);
     node_executor_get_stats(executor, BASE_LANE_COMPACT, &after);
@@ -157,16 +173,19 @@ TEST(idle_means_no_wakeups)
 
 TEST(stop_cancels_what_is_left)
 {
-    struct counting_job running = counting(BASE_LANE_FLUSH, 1000000),
-                        queued = counting(BASE_LANE_FLUSH, 1000000);
+    struct counting_job running = counting(BASE_LANE_FLUSH, INT_MAX),
+                        queued = counting(BASE_LANE_FLUSH, INT_MAX);
     struct counting_job delayed = counting(BASE_LANE_SYNC, 1);
-    running.step_ms = 1;
+    struct node_latch began;
+    node_latch_init(running.began = &began, 1);
     delayed.job.delay_ns = UINT64_MAX;
     base_executor_post(executor, &running.job);
     base_executor_post(executor, &queued.job);
     base_executor_post(executor, &delayed.job);
-    sleep_ms(20);
+    node_latch_wait(&began, NODE_LATCH_FOREVER);
+
     node_executor_close(executor);
+    node_latch_fini(&began);
     ck_assert_int_eq(running.cancelled, 1);
     ck_assert_int_eq(queued.cancelled, 1);
     ck_assert_int_eq(delayed.cancelled, 1);
@@ -179,6 +198,22 @@ TEST(waiting_ends_at_the_timeout)
     uint64_t start = now_ns();
     base_executor_wait(executor, 50000000);
     ck_assert_uint_ge(now_ns() - start, 49000000);
+    node_executor_close(executor);
+}
+
+TEST(a_latch_opens_only_at_zero)
+{
+    struct node_latch latch;
+    node_latch_init(&latch, 3);
+    node_latch_count_down(&latch, 2);
+
+    const uint64_t start = now_ns();
+    ck_assert(!node_latch_wait(&latch, 1000000));
+    ck_assert_uint_ge(now_ns() - start, 1000000);
+
+    node_latch_count_down(&latch, 1);
+    ck_assert(node_latch_wait(&latch, 0) && node_latch_wait(&latch, NODE_LATCH_FOREVER));
+    node_latch_fini(&latch);
     node_executor_close(executor);
 }
 
@@ -260,33 +295,41 @@ TEST(worker_threads_block_signals)
     node_executor_close(executor);
 }
 
-/* Each call waits until `meeting` calls have begun, which needs as many threads. */
+/* If `meeting` is not NULL, each call waits there for all others, which needs as many threads. */
 struct parallel_calls {
-    atomic_int begun;
-    int meeting, counts[64];
+    struct node_latch *meeting;
+    int counts[64];
 };
+
+static void meet(struct node_latch *meeting)
+{
+    node_latch_count_down(meeting, 1);
+    node_latch_wait(meeting, NODE_LATCH_FOREVER);
+}
 
 static void count_call(void *ctx, size_t i)
 {
     struct parallel_calls *calls = ctx;
-    for (calls->begun++; calls->begun < calls->meeting;)
-        sleep_ms(1);
+    if (calls->meeting)
+        meet(calls->meeting);
     calls->counts[i]++;
 }
 
 TEST(parallel_calls_overlap_and_run_once)
 {
     for (size_t round = 0; round < 300; round++) {
-        struct parallel_calls calls = {.meeting = round % 65 == 16 ? 16 : 0};
+        struct node_latch meeting;
+        struct parallel_calls calls = {.meeting = round % 65 == 16 ? &meeting : NULL};
+        node_latch_init(&meeting, 16);
         executor->ops->run_parallel(executor, count_call, &calls, round % 65);
+        node_latch_fini(&meeting);
+
         for (size_t i = 0; i < BASE_COUNT(calls.counts); i++)
             if (calls.counts[i] != (i < round % 65))
                 ck_abort_msg("call %zu of round %zu ran %d times", i, round, calls.counts[i]);
     }
     node_executor_close(executor);
 }
-
-static atomic_int catch_up_steps, catch_up_nice_max = -100;
 
 /* Moves to the lane for catching up, where it waits until a second job runs beside it. */
 static enum base_step catch_up_step(struct base_job *job)
@@ -296,14 +339,15 @@ static enum base_step catch_up_step(struct base_job *job)
         return BASE_STEP_AGAIN;
     }
 
-    if (getpriority(PRIO_PROCESS, 0) > catch_up_nice_max)
-        catch_up_nice_max = getpriority(PRIO_PROCESS, 0);
-    catch_up_steps++;
-    sleep_ms(1);
-
     struct node_lane_stats stats;
     node_executor_get_stats(executor, BASE_LANE_CATCH_UP, &stats);
-    return stats.threads < 2 || catch_up_steps < 100 ? BASE_STEP_AGAIN : BASE_STEP_DONE;
+    if (stats.threads < 2)
+        return BASE_STEP_AGAIN;
+
+    struct counting_job *c = BASE_CONTAINER(job, struct counting_job, job);
+    c->nice = getpriority(PRIO_PROCESS, 0);
+    meet(c->gate);
+    return BASE_STEP_DONE;
 }
 
 TEST(jobs_that_catch_up_have_the_priority_of_the_host)
@@ -312,8 +356,12 @@ TEST(jobs_that_catch_up_have_the_priority_of_the_host)
     struct node_lane_stats stats = {0};
     ck_ok(node_executor_start_for_store(executor, &err), err);
     node_executor_set_threads_max(executor, BASE_LANE_CATCH_UP, 2);
+
+    struct node_latch meeting;
+    node_latch_init(&meeting, 2);
     for (size_t i = 0; i < 2; i++) {
         jobs[i].job.step = catch_up_step;
+        jobs[i].gate = &meeting;
         base_executor_post(executor, &jobs[i].job);
     }
 
@@ -321,6 +369,8 @@ TEST(jobs_that_catch_up_have_the_priority_of_the_host)
         base_executor_wait(executor, 1000000);
         node_executor_get_stats(executor, BASE_LANE_CATCH_UP, &stats);
     }
-    ck_assert_int_eq(catch_up_nice_max, getpriority(PRIO_PROCESS, 0));
+    for (size_t i = 0; i < 2; i++)
+        ck_assert_int_eq(jobs[i].nice, getpriority(PRIO_PROCESS, 0));
     node_executor_close(executor);
+    node_latch_fini(&meeting);
 }
