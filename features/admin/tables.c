@@ -606,7 +606,7 @@ int admini_refreshsizeestimates(struct admini_call *call)
     return BASE_OK;
 }
 
-/* The callers lack the flag USES_TABLES, so each table is guarded here against a DROP. */
+/* The callers lack the flag USES_TABLES, so each table is protected here from a DROP. */
 int admini_flush_all(struct admini_call *call)
 {
     struct model_schema *schema = node_schema(call->node);

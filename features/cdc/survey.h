@@ -1,5 +1,6 @@
-/* A survey of a table's change logs: the members, which of them respond, and the logs that they
- * hold. It uses only the port below. */
+/* A survey is the list of the change logs that the members hold for one table, together with the
+ * members that do not respond. The reader compares it with the logs in a consumer's cursor, to find
+ * out whether changes may be missing (gaps.h). It uses only the port below. */
 #ifndef FEATURES_CDC_SURVEY_H
 #define FEATURES_CDC_SURVEY_H
 

@@ -228,15 +228,15 @@ int pagesi_delete_history(struct pages_connection *db, struct base_err *err)
 
 /* The size of the history. */
 
-struct survey {
+struct history_totals {
     uint64_t objects;                        /* replaced blocks and nodes of the map */
     uint64_t commits;                        /* archived ones */
     uint64_t sampled_commits, sampled_bytes; /* of the archives that were fetched */
 };
 
 /* Adds what the checkpoint at *link has replaced, and moves *link to the previous one. */
-static int survey_checkpoint(struct pagesi_head *head, struct model_db_link *link,
-                             struct survey *survey, struct base_err *err)
+static int measure_checkpoint(struct pagesi_head *head, struct model_db_link *link,
+                              struct history_totals *totals, struct base_err *err)
 {
     enum { SAMPLE_BYTES = 16 << 20 };
     struct pagesi_entry *entry;
@@ -245,7 +245,7 @@ static int survey_checkpoint(struct pagesi_head *head, struct model_db_link *lin
     const uint64_t commits = record.sequence - record.earlier[0].sequence - 1;
     pagesi_cache_release(head->config->cache, entry);
     *link = record.earlier[0];
-    survey->commits += commits;
+    totals->commits += commits;
 
     /* The lists include the archive. */
     struct pagesi_wanted wanted = {record.garbage, pagesi_position(PAGESI_GARBAGE, 0), NULL};
@@ -253,17 +253,17 @@ static int survey_checkpoint(struct pagesi_head *head, struct model_db_link *lin
         BASE_TRY(pagesi_sleep(head->config, 0, err));
         BASE_TRY(pagesi_load(head, link->sequence, &wanted, 1, &entry, err));
         const size_t count = entry->len / sizeof wanted.ref;
-        survey->objects += pagesi_max(count, skipped) - skipped;
+        totals->objects += pagesi_max(count, skipped) - skipped;
         wanted.ref = count ? *(const struct model_db_ref *)(const void *)entry->data
                            : (struct model_db_ref){0};
         pagesi_cache_discard(head->config->cache, entry);
     }
 
     wanted = (struct pagesi_wanted){record.archive, pagesi_position(PAGESI_ARCHIVE, 0), NULL};
-    if (commits > 0 && survey->sampled_bytes < SAMPLE_BYTES) {
+    if (commits > 0 && totals->sampled_bytes < SAMPLE_BYTES) {
         BASE_TRY(pagesi_load(head, link->sequence, &wanted, 1, &entry, err));
-        survey->sampled_commits += commits;
-        survey->sampled_bytes += entry->len;
+        totals->sampled_commits += commits;
+        totals->sampled_bytes += entry->len;
         pagesi_cache_discard(head->config->cache, entry);
     }
     return BASE_OK;
@@ -273,7 +273,7 @@ int pages_measure_history(struct pages_connection *db, uint64_t *bytes, struct b
 {
     enum { CHECKPOINTS_MAX = 2048 };
     struct pagesi_head *head = &db->head;
-    struct survey survey = {0};
+    struct history_totals totals = {0};
     BASE_TRY(pages_begin(db, err));
     BASE_TRY(pagesi_read_registers(head, err));
 
@@ -282,7 +282,7 @@ int pages_measure_history(struct pages_connection *db, uint64_t *bytes, struct b
     for (unsigned i = 0; i < CHECKPOINTS_MAX && link.sequence > head->history.horizon; i++) {
         const uint64_t sequence = link.sequence;
         BASE_TRY(pagesi_sleep(&db->config, 0, err));
-        const int rc = survey_checkpoint(head, &link, &survey, err);
+        const int rc = measure_checkpoint(head, &link, &totals, err);
         if (rc != BASE_OK && rc != BASE_E_STALE && rc != BASE_E_CORRUPT)
             return rc;
         if (link.sequence == sequence)
@@ -290,10 +290,10 @@ int pages_measure_history(struct pages_connection *db, uint64_t *bytes, struct b
     }
     base_err_clear(err);
 
-    /* What was not surveyed is assumed to resemble the rest. */
-    double sum = (double)survey.objects * PAGES_BLOCK_SIZE +
-                 (double)survey.sampled_bytes * (double)survey.commits /
-                     (double)pagesi_max(1, survey.sampled_commits);
+    /* What was not measured is assumed to resemble the rest. */
+    double sum = (double)totals.objects * PAGES_BLOCK_SIZE +
+                 (double)totals.sampled_bytes * (double)totals.commits /
+                     (double)pagesi_max(1, totals.sampled_commits);
     if (link.sequence > head->history.horizon && link.sequence < latest)
         sum *= (double)(latest - head->history.horizon) / (double)(latest - link.sequence);
     *bytes = (uint64_t)sum + db->snapshot.log_bytes;
