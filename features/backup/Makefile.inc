@@ -88,7 +88,9 @@ EXTRA_DIST += \
 	features/backup/README.md \
 	features/backup/copy/README.md \
 	features/backup/local/README.md \
+	features/backup/objects/README.md \
 	features/backup/repository/README.md \
 	features/backup/restore/README.md \
 	features/backup/s3/README.md \
+	features/backup/source/README.md \
 	features/backup/target/README.md

@@ -221,6 +221,13 @@ BASE_MUST int backupi_written_add_attempt(struct backupi_written *attempts, uint
 bool backupi_copy_should_retry(const struct backup_copy_job *job, int rc, int64_t *since_us,
                                struct base_err *err);
 
+/* A scan may need several reads. Each begins at a token, and so may repeat rows of that token. */
+enum backupi_scan_state {
+    BACKUPI_SCAN_CLOSED,   /* the next row needs a new read */
+    BACKUPI_SCAN_SKIPPING, /* the read has not passed the last row that was returned */
+    BACKUPI_SCAN_READING,  /* the rows of the read are new */
+};
+
 /* One thread's scans of one side of a table. The owner sets the members up to `is_source`, zeroes
  * the others, and finally frees `read`. */
 struct backupi_scan {
@@ -234,13 +241,15 @@ struct backupi_scan {
     int consistency;
     int64_t token_after, token_upto; /* the remaining range */
     struct base_buf pkey, ckey;      /* the key of the last row returned */
-    bool is_open;                    /* `read` can continue */
-    bool is_repeating;               /* `read` has not passed that key yet */
+    enum backupi_scan_state state;
 
+    /* The size of the requests adapts to the server. The level rises when a request is too large,
+     * and falls after enough pages have succeeded. A setback is a rise that directly follows a
+     * fall, and doubles the number of pages before the next fall. */
     unsigned level, page_rows; /* Each level divides the size of a request by four. */
     uint64_t served_rows;      /* since the level changed; the end of a read counts as a page */
     bool has_grown;            /* that change lowered the level */
-    unsigned setbacks;         /* how often a lower level has failed recently */
+    unsigned setbacks;         /* the recent ones; two falls in a row take one off */
 };
 /* Starts to scan the tokens in (after, upto], which must lie within one part. */
 void backupi_scan_begin(struct backupi_scan *s, int64_t after, int64_t upto, int consistency);

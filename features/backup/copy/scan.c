@@ -85,12 +85,13 @@ static int open_read(struct backupi_scan *s, struct base_err *err)
             s->cmd.token_upto = s->token_after + width;
     }
 
-    s->is_open = s->is_repeating = true;
+    s->state = BACKUPI_SCAN_SKIPPING;
     return node_read_open(s->session, table, &s->cmd, s->consistency, &s->read, err);
 }
 
-/* Raises the level if the server is alive and may serve a smaller request. A client reports both a
- * timeout and a replica's refusal, as of too many tombstones or bytes, as TIMEOUT. */
+/* Raises the level and returns true if a read has failed with `rc`, but the server is alive and may
+ * serve a smaller request. TIMEOUT also stands for a replica's refusal of a read with too many
+ * tombstones or bytes. */
 static bool shrink(struct backupi_scan *s, int rc)
 {
     if (rc != BASE_E_TIMEOUT || s->level == LEVEL_MAX || !s->copy->job->retry_s ||
@@ -121,18 +122,19 @@ static void advance(struct backupi_scan *s, int64_t token)
     s->setbacks -= s->has_grown && s->setbacks;
     s->has_grown = true;
     s->served_rows = 0;
-    s->is_open = false;
+    s->state = BACKUPI_SCAN_CLOSED;
 }
 
 /* Returns true, and records the position, unless an earlier read has returned the row. */
 static bool accept_row(struct backupi_scan *s, const struct model_live_row *row)
 {
+    BASE_ASSERT(s->state != BACKUPI_SCAN_CLOSED);
     const int order = base_slice_compare(row->pkey, base_buf_view(&s->pkey));
-    if (s->is_repeating &&
+    if (s->state == BACKUPI_SCAN_SKIPPING &&
         (order ? order : base_slice_compare(row->ckey, base_buf_view(&s->ckey))) <= 0)
         return false;
 
-    s->is_repeating = false;
+    s->state = BACKUPI_SCAN_READING;
     s->served_rows++;
     base_buf_reset(&s->ckey);
     base_buf_add_slice(&s->ckey, row->ckey);
@@ -151,7 +153,7 @@ void backupi_scan_begin(struct backupi_scan *s, int64_t after, int64_t upto, int
     s->token_after = after;
     s->token_upto = upto;
     s->consistency = consistency;
-    s->is_open = false;
+    s->state = BACKUPI_SCAN_CLOSED;
     base_buf_init(&s->pkey, SIZE_MAX / 2);
     base_buf_init(&s->ckey, SIZE_MAX / 2);
 }
@@ -162,20 +164,20 @@ int backupi_scan_next(struct backupi_scan *s, struct model_live_row *row, struct
     int64_t failing_since_us = 0;
 
     while (s->token_after < s->token_upto) {
-        int rc = s->is_open ? BASE_OK : open_read(s, err);
+        int rc = s->state == BACKUPI_SCAN_CLOSED ? open_read(s, err) : BASE_OK;
         if (rc == BASE_OK)
             rc = node_read_next(s->read, row, err);
 
         if (rc != BASE_OK) {
             /* The TTLs in a page that the other scan has prefetched are outdated by now. */
-            s->is_open = s->other->is_open = false;
+            s->state = s->other->state = BACKUPI_SCAN_CLOSED;
             if (!shrink(s, rc) &&
                 !(s->is_source && backupi_copy_should_retry(job, rc, &failing_since_us, err)))
                 return rc;
             base_err_clear(err);
         } else if (!row->pkey.len) {
             failing_since_us = 0;
-            s->is_open = false;
+            s->state = BACKUPI_SCAN_CLOSED;
             s->served_rows += s->page_rows;
             advance(s, s->cmd.token_upto);
         } else if (accept_row(s, row)) {

@@ -16,8 +16,8 @@ struct written_row {
     int64_t newest_us; /* the latest timestamp with which the row was written */
 };
 struct backupi_written {
-    pthread_mutex_t mutex;
-    int64_t began_us;
+    int64_t began_us;         /* constant */
+    pthread_mutex_t mutex;    /* protects the members below; `count` may be read without it */
     struct written_row *rows; /* `size` slots, a power of two */
     size_t size;
     atomic_size_t count;

@@ -26,14 +26,18 @@
 #include "ring/members.h"
 
 #define HOLD_NS UINT64_C(1000000000) /* half of the default write timeout */
-/* A leaky bucket limits the holds to one part in HOLD_SHARE of the time. The burst lets a backup
- * find out that a node hangs. Backups stay below it by a margin, so that two can run at once. */
+/* A leaky bucket limits the holds to one part in HOLD_SHARE of the time: each hold adds its length,
+ * and takes HOLD_SHARE times as long to drain. A hold is refused while the bucket has more than
+ * HOLD_BURST_NS, which leaves a backup enough attempts to find out that a node hangs. Backups are
+ * asked to wait until it has HOLD_MARGIN_NS less, so that two can run at once. */
 #define HOLD_SHARE 10
 #define HOLD_BURST_NS (3 * HOLD_NS)
 #define HOLD_MARGIN_NS (HOLD_NS / 4)
-#define PENDING_NS UINT64_C(60000000000)
+#define PENDING_NS UINT64_C(60000000000) /* after which a pending checkpoint is abandoned */
 #define SHIPPING_LEASE_NS UINT64_C(3600000000000)
 
+/* A pending checkpoint. node->backups->mutex protects it while it is in the list, and the thread
+ * that takes it out owns it. Only one in the list can hold writes. */
 struct backup_checkpoint {
     struct backup_checkpoint *next;
     char id[BACKUPI_CHECKPOINT_ID_LEN_MAX + 1];
@@ -88,10 +92,10 @@ static bool resume_writes(struct node *node, struct backup_checkpoint *c)
 {
     const bool was_held = c->holds_writes && lsm_resume_writes(node->store);
     if (c->holds_writes) {
-        _Atomic uint64_t *repaid_ns = &BACKUPI_LOCAL(node)->holds_repaid_ns;
+        _Atomic uint64_t *drained_ns = &BACKUPI_LOCAL(node)->holds_drained_ns;
         const uint64_t began_ns = c->expires_ns - PENDING_NS,
                        held_ns = was_held ? base_clock_mono(node->clock).ns - began_ns : HOLD_NS;
-        *repaid_ns = (*repaid_ns > began_ns ? *repaid_ns : began_ns) + HOLD_SHARE * held_ns;
+        *drained_ns = (*drained_ns > began_ns ? *drained_ns : began_ns) + HOLD_SHARE * held_ns;
     }
 
     c->holds_writes = false;
@@ -147,7 +151,7 @@ void backup_checkpoints_abandon(struct node *node)
     pthread_mutex_unlock(&node->backups->snapshots_mutex);
 }
 
-/* The sweep. */
+/* The sweep, which periodically removes what has expired. */
 
 struct directory_sweep {
     struct node *node;
@@ -224,10 +228,10 @@ static int check_member(struct node *node, struct base_err *err)
 
 uint64_t backup_get_hold_delay_ns(struct node *node)
 {
-    const uint64_t repaid_ns = BACKUPI_LOCAL(node)->holds_repaid_ns,
+    const uint64_t drained_ns = BACKUPI_LOCAL(node)->holds_drained_ns,
                    limit_ns = base_clock_mono(node->clock).ns +
                               HOLD_SHARE * (HOLD_BURST_NS - HOLD_MARGIN_NS);
-    return repaid_ns > limit_ns ? repaid_ns - limit_ns : 0;
+    return drained_ns > limit_ns ? drained_ns - limit_ns : 0;
 }
 
 /* Checks that the checkpoint may be added, given the number of those that are written. */
@@ -528,7 +532,8 @@ int backup_checkpoint_read_log(struct node *node, uint64_t position, uint64_t ch
     struct lsm_log_cursor cursor = {position, check};
     BASE_TRY(node_cluster_check_ready(node, err));
 
-    /* A follower of release 0.7.0 would take the gained ranges for complete. */
+    /* A follower of release 0.7.0 ignores gains, and would assume that the base and the log have all
+     * rows of a gained range. Ending the log makes it take a new base. */
     if (!knows_gains && (node_gains_load(node->catalog, out, NULL) != BASE_OK || out->len > 0)) {
         base_buf_reset(out);
         return lsm_shipping_stop(node->store, err);

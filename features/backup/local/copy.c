@@ -428,14 +428,18 @@ static int publish(struct backup_store_copy *c, struct base_err *err)
 int backup_store_copy_finish(struct backup_store_copy *c, uint64_t *size_bytes,
                              struct base_err *err)
 {
+    BASE_ASSERT(c->checkpoint[0] && c->staging_fd >= 0);
     *size_bytes = 0;
+
     int rc = run_step(c, "write", NULL, err);
     struct base_buf description = c->response; /* later steps must not overwrite it */
     base_buf_init(&c->response, SIZE_MAX);
     c->renewed_ns = base_clock_mono(node_real_clock()).ns;
+
     if (rc == BASE_OK)
         rc = copy_checkpoint(c, base_buf_view(&description), size_bytes, err);
     base_buf_fini(&description);
+
     if (rc == BASE_OK)
         rc = publish(c, err);
     if (rc == BASE_OK)

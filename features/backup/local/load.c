@@ -180,6 +180,8 @@ struct column_map {
     int64_t dropped_ts; /* cells up to this timestamp are left out */
 };
 
+/* While a batch is in flight, the event loop reads `mutations` and owns `write`. It then posts
+ * `done`. The session's thread owns everything else in a load. */
 struct batch {
     struct base_buf mutations;
     size_t count;

@@ -1,5 +1,6 @@
 /* Reads the marks that an unfinished restore has left in the `extensions` of its tables.
- * features/backup/target/schema.c writes them, and describes their life cycle. */
+ * features/backup/target/schema.c writes them, and describes their life cycle. They are
+ * unrelated to the marks that a follower sets in commit logs. */
 #ifndef FEATURES_BACKUP_LOCAL_MARKS_H
 #define FEATURES_BACKUP_LOCAL_MARKS_H
 

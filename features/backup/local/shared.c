@@ -13,6 +13,8 @@ static bool sweep(struct node *node)
     return backupi_snapshots_sweep(node) || has_checkpoints;
 }
 
+/* The job stays posted while anything can expire. `is_sweep_requested` keeps it posted for one more
+ * period if something was created during the sweep, which may have missed it. */
 static enum base_step run_sweep(struct base_job *job)
 {
     struct node_backups *b = BASE_CONTAINER(job, struct node_backups, sweep_job);

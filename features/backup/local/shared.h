@@ -13,9 +13,9 @@
 /* node->backups points to `shared`. The other members are private to this directory. */
 struct backupi_local {
     struct node_backups shared;
-    /* The monotonic time from which the past holds of writes are within their share of the time. It
-     * is changed under shared.mutex. */
-    _Atomic uint64_t holds_repaid_ns;
+    /* The monotonic time at which the leaky bucket that limits the holds of writes is empty
+     * (checkpoint.c). It is changed under shared.mutex, and may be read without it. */
+    _Atomic uint64_t holds_drained_ns;
 };
 #define BACKUPI_LOCAL(node) BASE_CONTAINER((node)->backups, struct backupi_local, shared)
 

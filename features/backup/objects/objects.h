@@ -72,7 +72,8 @@ BASE_MUST int backup_objects_put_bytes(struct backup_objects *store, const char 
 bool backup_objects_is_valid_key(const char *key);
 /* Returns INVALID unless the key is valid. */
 BASE_MUST int backupi_objects_check_key(const char *key, struct base_err *err);
-/* Sleeps for `duration_ns`, or until `check_cancelled` returns an error, which is the result. */
+/* Sleeps for `duration_ns`, or until `check_cancelled` returns an error, which is the result. It
+ * polls, because a cancellation is a flag that a signal handler sets. */
 BASE_MUST int backup_sleep(uint64_t duration_ns, int (*check_cancelled)(struct base_err *err),
                            struct base_err *err);
 /* Implements backup_object_input.read for a `ctx` that is a slice, which it consumes. */

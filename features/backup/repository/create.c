@@ -340,7 +340,7 @@ static int check_coverage(const struct backup_set *backup, const struct backup_c
 static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
 {
     struct base_err coverage = {0};
-    BASE_ASSERT(!c->nodes[index].is_dropped);
+    BASE_ASSERT(!c->nodes[index].is_dropped && !c->has_failed);
     if (c->remaining.node_count == 1)
         return false;
 

@@ -164,6 +164,7 @@ struct search {
     struct backup_time before, after;      /* the nearest ones so far; their IDs may be empty */
 };
 
+/* Keeps `t` if it is the nearest time so far, either up to s->at_us or after it. */
 static void offer(struct search *s, const struct backup_time *t)
 {
     if (t->taken_us <= s->at_us && t->taken_us >= s->before.taken_us)
@@ -179,6 +180,7 @@ static void offer_backup(struct search *s, const struct backup_summary *b)
     offer(s, &t);
 }
 
+/* Returns whether a time is too far ahead of the store's clock to be right. */
 static bool is_ahead(int64_t taken_us, int64_t stored_s)
 {
     return taken_us / 1000000 > stored_s + BACKUP_SKEW_MAX_S;
@@ -191,8 +193,8 @@ static bool offer_point(struct search *s, const struct backup_object_info *info)
     if (!parse_point(info->key, s->base, &point))
         return false;
 
-    /* A point that a wrong clock has dated ahead must not displace a backup made after its
-     * repair. */
+    /* A point that a wrong clock has dated ahead must not displace a backup that was made after the
+     * clock was corrected. */
     if (s->last && s->last != s->base && is_ahead(point.taken_us, info->modified_s) &&
         !is_ahead(s->last->taken_us, s->last->stored_s) &&
         info->modified_s <= s->last->stored_s + BACKUP_SKEW_MAX_S)

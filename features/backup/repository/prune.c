@@ -13,13 +13,15 @@ struct pruner {
     struct backup_summary *backups;
     size_t backup_count;
     bool *is_removed; /* for each backup */
-    bool *is_overdue; /* for each backup: its points stay only as the last state of a keyspace */
+    /* For each backup: its points have expired, but stay as the last state of some keyspace. */
+    bool *is_last_state;
     struct backupi_listing files; /* with the logs and points */
     bool *is_used;                /* for each entry of `files` */
 };
 
 /* Returns true if `other` has the same source, and keyspaces and databases that are no less
- * complete. One that is still unchecked precedes a complete one, and so may count as complete. */
+ * complete. A backup whose databases are unchecked counts as complete, because check_newest() stops
+ * only at a newer one that is. */
 static bool can_replace(const struct backup_summary *other, const struct backup_summary *backup)
 {
     if (other->error || other->source_id != backup->source_id ||
@@ -89,6 +91,7 @@ static bool is_in_use(const struct pruner *p, const struct backup_summary *backu
     return backup->is_followed;
 }
 
+/* Selects the backups that the user has named. */
 static int select_by_id(struct pruner *p, struct base_err *err)
 {
     for (size_t i = 0; i < p->prune->id_count; i++) {
@@ -130,6 +133,7 @@ static int64_t get_last_time_s(const struct backup_summary *b)
     return (b->point_count > 0 ? b->last_point.taken_us : b->taken_us) / 1000000;
 }
 
+/* Selects the backups that `keep` and `older_than_s` do not cover. */
 static void select_by_policy(struct pruner *p)
 {
     const struct backup_prune *prune = p->prune;
@@ -145,8 +149,9 @@ static void select_by_policy(struct pruner *p)
     }
 }
 
-/* A backup that stays without its points gets a point_count of 0. Ages count from the earlier of
- * the newest backup's time and the store's clock, so that one wrong clock removes nothing.
+/* Selects the follower's backups and points that its retention no longer covers. A backup that
+ * stays without its points gets a point_count of 0. Ages count from the earlier of the newest
+ * backup's time and the store's clock, so that one wrong clock removes nothing.
  *
  * A partial backup never displaces one that has other keyspaces. The last state of an unavailable
  * keyspace therefore stays for as long as the outage lasts. */
@@ -168,10 +173,10 @@ static void select_by_retention(struct pruner *p)
             continue;
 
         const bool is_due = !is_in_use(p, b) && now_s - get_last_time_s(b) > keep->points_s;
-        p->is_overdue[i] =
+        p->is_last_state[i] =
             is_due && (count_kept(p, b, i + 1) == 0 ||
                        (complete_id && strncmp(complete_id, b->id, strlen(b->id)) == 0));
-        if (is_due && !p->is_overdue[i]) {
+        if (is_due && !p->is_last_state[i]) {
             const bool is_hourly = time_s / HOUR_S != previous_s / HOUR_S &&
                                    now_s - time_s <= keep->hourly_s,
                        is_daily =
@@ -230,8 +235,9 @@ static void mark_below(struct pruner *p, const char *prefix, uint64_t after, uin
             mark_object(p, o);
 }
 
-/* Marks the points of a backup, and the later logs of its nodes. An overdue backup needs none
- * beyond its last point, and would otherwise keep all logs of an outage. */
+/* Marks as used the points of a backup, and the later logs of its nodes. A backup that stays only
+ * as a last state needs no log beyond its last point, and would otherwise keep all logs of an
+ * outage. */
 static void mark_points(struct pruner *p, const struct backup_set *base,
                         const struct backup_summary *summary)
 {
@@ -240,7 +246,7 @@ static void mark_points(struct pruner *p, const struct backup_set *base,
     mark_below(p, prefix, 0, UINT64_MAX);
 
     struct backup_set *last = NULL;
-    if (p->is_overdue[summary - p->backups])
+    if (p->is_last_state[summary - p->backups])
         (void)!backup_load(p->store, summary->last_point.id, &last, NULL);
 
     for (size_t i = 0; i < base->node_count; i++) {
@@ -299,14 +305,16 @@ static bool is_resumable(const struct pruner *p, const struct backup_object_info
            backupi_lock_get_time_s(p->lock) - file->modified_s <= p->prune->retention->points_s;
 }
 
+/* Selects the backups to remove, and marks the objects that the others use, as a mark-and-sweep
+ * garbage collector does. It changes nothing in the store. */
 static int plan_removals(struct pruner *p, struct base_err *err)
 {
     BASE_TRY(backupi_listing_read_contents(&p->files, p->store, err));
     BASE_TRY(backupi_list_with_points(p->store, &p->files, &p->backups, &p->backup_count, err));
     p->is_removed = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
     p->is_used = base_arena_zalloc(&p->files.arena, p->files.count + 1);
-    p->is_overdue = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
-    if (!p->is_removed || !p->is_overdue || !p->is_used)
+    p->is_last_state = base_arena_zalloc(&p->files.arena, p->backup_count + 1);
+    if (!p->is_removed || !p->is_last_state || !p->is_used)
         return base_err_no_memory(err, "prune the backups");
 
     BASE_TRY(check_newest(p, err));

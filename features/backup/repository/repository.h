@@ -30,8 +30,8 @@ struct backup_file {
     const char *path;
     const char *tag; /* the checkpoint's tag, or NULL if the file belongs to this backup alone */
     uint64_t size_bytes;
-    uint64_t
-        checksum;    /* 64-bit XXH3; 0 in an encrypted backup, where it would betray the contents */
+    /* The 64-bit XXH3. It is 0 in an encrypted backup, where it would betray the contents. */
+    uint64_t checksum;
     bool is_damaged; /* set only by backup_verify(), in the backups that it has loaded */
 };
 
@@ -42,12 +42,13 @@ struct backup_node {
     int64_t taken_us; /* by the node's clock; known only while the backup is being created */
     struct backup_file *files;
     size_t file_count;
-    size_t log_count; /* in a point, so many of the last files are consecutive pieces of its log */
+    size_t log_count; /* in a point, the last `log_count` files are consecutive pieces of its log */
     /* The backup has the commit log before this position. In a point, the two numbers are the
      * cursor at which the log continues (lsm/core/shipping.h). */
     uint64_t log_position, log_check;
-    /* In a point, the ranges that the node has gained since the base (node/core/gains.h). There it
-     * counts as missing. In a mark, `data` is NULL if the node's release reports no gains. */
+    /* In a point, the token ranges that the node has begun to serve since the base
+     * (node/core/gains.h). Their rows were streamed and are not in its log, so in those ranges the
+     * node counts as missing. In a mark, `data` is NULL if the node runs release 0.7.0. */
     struct base_slice gains;
 };
 
@@ -65,7 +66,8 @@ struct backup_set {
     size_t member_count;
     struct backup_node *nodes; /* the members that are in the backup; at least one */
     size_t node_count;
-    /* In a point, so many more entries of `nodes` only record where the logs of other nodes end. */
+    /* In a point, the number of further entries of `nodes`. These nodes are not part of the point.
+     * Their entries only record where their logs end, so that a follower can continue them. */
     size_t absent_count;
     /* This is NULL unless the backup or point is partial, which means that it lacks the nodes for
      * some keyspaces. It then names the last one that has all, and is empty if there is none. */
@@ -95,7 +97,7 @@ BASE_MUST int backup_load(struct backup_objects *store, const char *id, struct b
  * INVALID if there are several sources to choose from.
  *
  * BACKUP_NEWEST selects the newest of any age, or with `of` the newest point. If a wrong clock
- * leaves the order in doubt, the result is INVALID. 
+ * leaves the order in doubt, the result is INVALID.
  *
  * The function never falls back to an older state. If a lost or unusable manifest may hide a better
  * one, it returns CORRUPT and names the ID that the user can request instead. */

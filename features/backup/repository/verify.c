@@ -22,7 +22,8 @@ struct verifier {
     int64_t newest_us;  /* the time of the newest backup or point so far */
 };
 
-/* With `was_read`, a file that has not proved intact is CORRUPT without another attempt. */
+/* Reads and checks a file, unless an earlier call has found it intact. `was_read` means that the
+ * file has been tried with its base, so that any other file is CORRUPT without another attempt. */
 static int verify_file(struct verifier *v, const struct backup_set *backup,
                        const struct backup_node *node, const struct backup_file *file,
                        bool was_read, struct base_err *err)
@@ -115,9 +116,12 @@ static int assess_damage(struct verifier *v, const char *id, const struct backup
     return BASE_OK;
 }
 
-/* Returns NOTFOUND if the backup does not exist, or is pruned meanwhile. Of a follower's
- * many backups, only one that `is_chosen` has its databases checked. Of any other point, only the
- * logs are read, because its base is verified by itself. */
+/* Verifies one backup or point, and reports its problems. Returns NOTFOUND if it does not exist, or
+ * is pruned meanwhile.
+ *
+ * `is_chosen` is set for the backup that the user has named, or else for the newest. A follower
+ * makes many backups, so only a chosen one has its databases checked. Of a point that is not
+ * chosen, only the logs are read, because its base is verified separately. */
 static int verify_backup(struct verifier *v, const char *id, bool is_chosen, struct base_err *err)
 {
     struct backup_verify *verify = v->verify;

@@ -4,9 +4,10 @@
  * SSTables that it needs. It also reads these through, so that damage which a file had before the
  * backup is found before the target is changed.
  *
- * A damaged SSTable costs its node's whole replica of the table, because it may have had the
- * tombstones for rows in the other files. Damage to any other file of the store or to a log costs
- * the node. The rest must pass the same check as a backup that never had those replicas. */
+ * If an SSTable is corrupt, the restore gives up that node's whole replica of the table, because
+ * the file may have had the tombstones for rows in the other files. If any other file of the store
+ * or a log is corrupt, it gives up the node. The remaining replicas must still intersect every
+ * quorum (backup_check_survivors()). */
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -26,6 +27,7 @@ struct job {
     struct backupi_staged_table *table; /* NULL if all tables of the node need the file */
 };
 
+/* While the workers run, each takes the next job. They change only the atomic members. */
 struct fetcher {
     struct backup_restore *restore;
     struct job *jobs;
@@ -34,8 +36,9 @@ struct fetcher {
     struct backup_meter meter; /* the restore's meter, which also stops after a failure */
     atomic_int rc;             /* the first failure, whose thread sets *err */
     struct base_err *err;
-    pthread_mutex_t mutex; /* protects the `is_lost` flags while the workers run */
-    bool is_dry_run;       /* only the stores' manifests are fetched */
+    /* Protects the `is_lost` flags of the restore's nodes and tables, and serializes `warn`. */
+    pthread_mutex_t mutex;
+    bool is_dry_run; /* only the stores' manifests are fetched */
 };
 
 static bool has_prefix(const struct backup_file *file, const char *prefix)
@@ -208,9 +211,9 @@ static int run_job(struct fetcher *f, const struct job *job, struct base_err *er
         return BASE_OK;
 
     BASE_TRY(backup_fetch(r->input.store, r->input.backup, node, job->file, dir, &f->meter, err));
-    if (r->target[0] && strstr(job->file->path, ".sst"))
+    if (r->is_copy && strstr(job->file->path, ".sst"))
         check_expiry(r, backupi_join_path(path, dir, job->file->path));
-    if (r->target[0] || !has_prefix(job->file, SSTABLE_PREFIX))
+    if (r->is_copy || !has_prefix(job->file, SSTABLE_PREFIX))
         return BASE_OK;
     int rc = verify_sstable(f, backupi_join_path(path, dir, job->file->path), err);
     return rc == BASE_OK ? rc
@@ -298,7 +301,7 @@ static int run_jobs(struct fetcher *f)
 static int fetch_files(struct backup_restore *r, bool is_dry_run, struct base_err *err)
 {
     const struct backup_set *backup = r->input.backup;
-    const bool is_copy = r->target[0];
+    BASE_ASSERT(r->stage == BACKUPI_RESTORE_OPEN);
     struct fetcher f = {
         .restore = r, .meter = {.advance = advance}, .err = err, .is_dry_run = is_dry_run};
     pthread_mutex_init(&f.mutex, NULL);
@@ -307,7 +310,7 @@ static int fetch_files(struct backup_restore *r, bool is_dry_run, struct base_er
     for (size_t n = 0; n < backup->node_count; n++)
         for (size_t i = 0; rc == BASE_OK && i < backup->nodes[n].file_count; i++) {
             const struct backup_file *file = &backup->nodes[n].files[i];
-            if (is_copy ||
+            if (r->is_copy ||
                 (has_prefix(file, SSTABLE_PREFIX)
                      ? lacks_key(&f)
                      : has_prefix(file, STORE_PREFIX) || has_prefix(file, BACKUP_LOGS_PREFIX)))
@@ -317,10 +320,10 @@ static int fetch_files(struct backup_restore *r, bool is_dry_run, struct base_er
         rc = run_jobs(&f);
 
     /* A node's manifest, which has now been fetched, shows which SSTables are needed. */
-    for (size_t n = 0; rc == BASE_OK && !is_copy && n < backup->node_count; n++)
+    for (size_t n = 0; rc == BASE_OK && !r->is_copy && n < backup->node_count; n++)
         if (!r->nodes[n].is_lost && !lacks_key(&f))
             rc = add_sstables(&f, n);
-    if (rc == BASE_OK && !is_copy)
+    if (rc == BASE_OK && !r->is_copy)
         rc = run_jobs(&f);
 
     pthread_mutex_destroy(&f.mutex);
@@ -330,7 +333,9 @@ static int fetch_files(struct backup_restore *r, bool is_dry_run, struct base_er
 
 int backup_restore_fetch(struct backup_restore *r, struct base_err *err)
 {
-    return fetch_files(r, false, err);
+    BASE_TRY(fetch_files(r, false, err));
+    r->stage = BACKUPI_RESTORE_FETCHED;
+    return BASE_OK;
 }
 
 int backup_restore_assess(struct backup_objects *store, const struct backup_set *backup,
@@ -367,6 +372,7 @@ int backup_restore_find_newest_write(const struct backup_restore *r, int64_t *ou
                                      struct base_err *err)
 {
     const struct backup_node *node = r->input.backup->nodes;
+    BASE_ASSERT(r->is_copy && r->stage != BACKUPI_RESTORE_OPEN);
     *out = INT64_MIN;
 
     for (const struct backup_file *file = node->files; file < node->files + node->file_count;

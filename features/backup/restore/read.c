@@ -159,8 +159,8 @@ static int open_node(struct backup_restore *r, size_t index, struct base_err *er
                             backupi_internal_tables[i].name, err));
     for (size_t i = 0; i < r->input.table_count; i++) {
         const struct model_table *table = r->input.tables[i];
-        if (r->target[0] ? backupi_restore_find_table(r, table->id)->may_have_expired
-                         : !is_lost(r, index, table))
+        if (r->is_copy ? backupi_restore_find_table(r, table->id)->may_have_expired
+                       : !is_lost(r, index, table))
             BASE_TRY(open_user_table(node->store, table, err));
     }
     BASE_TRY(lsm_replay(node->store, err));
@@ -306,7 +306,7 @@ static int recover_mutations(struct backup_restore *r, struct base_err *err)
 
 int backup_restore_recover(struct backup_restore *r, uint64_t *count, struct base_err *err)
 {
-    BASE_ASSERT(!r->executor);
+    BASE_ASSERT(r->stage == BACKUPI_RESTORE_FETCHED && !r->executor);
     int rc = node_executor_open(&r->executor, err);
     for (size_t i = 0; rc == BASE_OK && i < r->input.backup->node_count; i++)
         if (!r->nodes[i].is_lost && (rc = open_node(r, i, err)) != BASE_OK)
@@ -314,6 +314,9 @@ int backup_restore_recover(struct backup_restore *r, uint64_t *count, struct bas
                           r->input.backup->nodes[i].name);
     if (rc == BASE_OK && r->input.backup->ring)
         rc = recover_mutations(r, err);
+
+    if (rc == BASE_OK)
+        r->stage = BACKUPI_RESTORE_RECOVERED;
     *count = r->recovered_count;
     return rc;
 }
@@ -418,6 +421,7 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
 {
     const struct backup_set *backup = r->input.backup;
     const size_t node_count = rows == BACKUP_RESTORE_RECOVERED ? 0 : backup->node_count;
+    BASE_ASSERT(r->stage == BACKUPI_RESTORE_RECOVERED);
     *out = NULL;
     if (!backupi_restore_is_selected(r, table->id))
         return base_err_set(err, BASE_E_NOTFOUND,

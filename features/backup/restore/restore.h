@@ -1,6 +1,9 @@
 /* The reading side of a restore (docs/decisions/0065): it fetches files of a backup into a staging
  * directory, verifies them, and presents the nodes' data as one source for each table.
  *
+ * A restore is either a copy, which turns the files of a single store into a data directory, or a
+ * load, whose caller reads the rows and writes them to the target.
+ *
  * Open a restore, fetch its files, and call backup_restore_recover() before reading. One thread at
  * a time may use it. After a failure it can only be closed. */
 #ifndef FEATURES_BACKUP_RESTORE_RESTORE_H

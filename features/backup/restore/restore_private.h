@@ -31,17 +31,30 @@ struct backupi_staged_table {
     bool is_lost[RING_MEMBERS_MAX]; /* for each node: its replica is damaged, and is not used */
 };
 
+/* A restore passes through these stages in order, and only a copy reaches the last one. A failure
+ * leaves the stage unchanged. */
+enum backupi_restore_stage {
+    BACKUPI_RESTORE_OPEN,      /* the staging directory is locked, and has no files */
+    BACKUPI_RESTORE_FETCHED,   /* the files are there, and have been verified */
+    BACKUPI_RESTORE_RECOVERED, /* the stores are open, and the tables can be read */
+    BACKUPI_RESTORE_PUBLISHED, /* the staging directory is gone, and the target has the files */
+};
+
+/* It belongs to the caller's thread, except that the workers of fetch.c set the flags of `nodes`
+ * and `tables`. */
 struct backup_restore {
     struct backup_restore_input input;
+    enum backupi_restore_stage stage;
+    bool is_copy; /* the files become a data directory, instead of being read for a load */
     struct backupi_staged_table *tables; /* for each entry of tables_by_id in the backup's schema */
     char staging[NODE_PATH_LEN_MAX];     /* its length leaves space for all names below it */
     int staging_fd;                      /* holds a lock on `staging`, or is -1 */
     struct backupi_staged_node *nodes;   /* of input.backup->nodes */
 
-    /* For a copy only; otherwise `target` is empty. */
+    /* For a copy only. */
     char target[NODE_PATH_LEN_MAX];
     struct stat target_stat;
-    bool has_created_target, is_published;
+    bool has_created_target;
 
     struct base_executor *executor;
     struct lsm_store *recovered; /* the recovered mutations; NULL if there are none */

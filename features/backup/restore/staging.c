@@ -200,10 +200,12 @@ static int acquire_target(struct backup_restore *r, struct base_err *err)
         return base_err_errno(err, "create directory", r->target);
     if (stat(r->target, &r->target_stat) != 0)
         return base_err_errno(err, "examine", r->target);
+
     backupi_join_path(r->staging, r->target, STAGING_NAME);
     BASE_TRY(check_target_is_new(r, err));
     BASE_TRY(acquire_staging(r, err));
-    /* from now on, no node can acquire the target */
+
+    /* No node can acquire the target from now on, but one may have done so since the check. */
     BASE_TRY(check_target_is_new(r, err));
     BASE_TRY(remove_moved_entries(r, err));
     return sync_path(r, r->target, err);
@@ -217,7 +219,7 @@ static int set_up_restore(struct backup_restore *r, struct base_err *err)
         return base_err_no_memory(err, "begin the restore");
     for (size_t i = 0; i < r->input.table_count; i++)
         backupi_restore_find_table(r, r->input.tables[i]->id)->is_selected = true;
-    BASE_TRY(r->input.work_dir ? acquire_work_dir(r, err) : acquire_target(r, err));
+    BASE_TRY(r->is_copy ? acquire_target(r, err) : acquire_work_dir(r, err));
     BASE_TRY(create_node_directories(r, err));
 
     node_pause_point("restore-staged");
@@ -231,7 +233,7 @@ int backup_restore_open(const struct backup_restore_input *input, struct backup_
     *out = NULL;
     if (!r)
         return base_err_no_memory(err, "begin the restore");
-    *r = (struct backup_restore){.input = *input, .staging_fd = -1};
+    *r = (struct backup_restore){.input = *input, .is_copy = !input->work_dir, .staging_fd = -1};
     const int rc = set_up_restore(r, err);
     if (rc == BASE_OK)
         *out = r;
@@ -245,15 +247,20 @@ void backup_restore_close(struct backup_restore *r)
     if (!r)
         return;
     backupi_restore_close_stores(r);
-    const bool is_failed_copy = r->target[0] && !r->is_published;
+
+    /* The staging directory is what keeps nodes out of a failed copy. It therefore stays if the
+     * entries that were already moved cannot be removed. */
+    const bool is_published = r->stage == BACKUPI_RESTORE_PUBLISHED,
+               is_failed_copy = r->is_copy && !is_published;
     if (r->staging_fd >= 0) {
-        if (!r->is_published && (!is_failed_copy || !backup_restore_can_copy_to(r->target) ||
-                                 remove_moved_entries(r, NULL) == BASE_OK))
+        if (!is_published && (!is_failed_copy || !backup_restore_can_copy_to(r->target) ||
+                              remove_moved_entries(r, NULL) == BASE_OK))
             (void)!node_remove_tree(r->staging, NULL); /* otherwise the next restore does */
         close(r->staging_fd);
     }
     if (is_failed_copy && r->has_created_target)
         (void)rmdir(r->target);
+
     free(r->nodes);
     free(r->tables);
     free(r);
@@ -296,7 +303,7 @@ static int mark_data_directory(const struct backup_restore *r, struct base_err *
 int backup_restore_publish(struct backup_restore *r, struct base_err *err)
 {
     char from[NODE_PATH_LEN_MAX], to[NODE_PATH_LEN_MAX];
-    BASE_ASSERT(r->target[0]);
+    BASE_ASSERT(r->is_copy && r->stage == BACKUPI_RESTORE_RECOVERED);
     BASE_ASSERT(r->staging_fd >= 0);
 
     backupi_restore_close_stores(r);
@@ -313,6 +320,6 @@ int backup_restore_publish(struct backup_restore *r, struct base_err *err)
     BASE_TRY(sync_path(r, r->target, err));
 
     BASE_TRY(node_remove_tree(r->staging, err));
-    r->is_published = true;
+    r->stage = BACKUPI_RESTORE_PUBLISHED;
     return mark_data_directory(r, err);
 }

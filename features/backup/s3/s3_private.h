@@ -40,7 +40,7 @@ struct backup_s3 {
     unsigned attempts_max;
     int (*check_cancelled)(struct base_err *err);
 
-    pthread_mutex_t mutex;
+    pthread_mutex_t mutex;                   /* protects `idle` and `idle_count` */
     CURL *idle[BACKUPI_S3_IDLE_HANDLES_MAX]; /* each keeps its connection open */
     size_t idle_count;
 };

@@ -1,9 +1,10 @@
 /* Continuous backups by log shipping: `ringlet backup follow` (docs/decisions/0148).
  *
- * Each round marks the commit logs of all members at one instant, ships them, and stores a point. A
- * second thread makes the base backups as `ringlet backup create` does, and prunes, so neither
- * delays a point. The follower has no files of its own: after a restart it continues from the
- * newest point in the destination.
+ * The caller's thread runs the rounds. Each round marks the commit logs of all members at one
+ * instant, ships them, and stores a point. A second thread, the saver, makes the base backups as
+ * `ringlet backup create` does, and prunes, so neither delays a point. The follower has no files of
+ * its own: after a restart it continues from the newest point in the destination. README.md defines
+ * the terms.
  *
  * A base is adopted only between rounds, so every point is later than its base. */
 #include <pthread.h>
@@ -22,27 +23,52 @@
 #define MINUTE_NS (60 * SECOND_NS)
 enum { STACK_SIZE = 2 << 20, URGENT_DOUBLINGS_MAX = 4, DOUBLINGS_MAX = 10 };
 
+/* How far the follower has come toward storing points. It only ever moves down this list. */
+enum phase {
+    PHASE_RESUMING,      /* it has yet to look for an earlier follower's point */
+    PHASE_NO_BASE,       /* it has found none, and has not begun a base */
+    PHASE_FIRST_BASE,    /* it has begun its first base */
+    PHASE_REPEATED_BASE, /* that has failed, and it has begun another */
+    PHASE_FOLLOWING,     /* it has a base */
+};
+
+/* The main thread sets RUNNING, and NONE if it then cannot start the thread. The saver sets
+ * FINISHED as its last action. */
+enum saver_state {
+    SAVER_NONE,     /* there is no thread to join */
+    SAVER_RUNNING,  /* the thread is storing a base, or pruning */
+    SAVER_FINISHED, /* the thread has ended, and has not been joined */
+};
+
+/* There is no lock. Each group of members says which thread may use it. */
 struct follower {
-    struct backup_source *source;
+    /* Both threads use these, which are constant. */
     struct backup_objects *dest;
     const struct backup_follow *options;
+
+    /* Only the main thread uses these. */
+    enum phase phase;
+    struct backup_source *source;
     struct backupi_streams streams;
-    struct backup_set *base;     /* of the points; NULL until there is one */
-    int64_t last_us;             /* the time of the last point */
-    struct backup_time complete; /* the last point or base with all keyspaces */
-    bool has_resumed;
+    struct backup_set *base;        /* of the points; NULL until there is one */
+    int64_t last_us;                /* the time of the last point */
+    struct backup_time complete;    /* the last point or base with all keyspaces */
     bool has_gains, is_moving;      /* ranges have been gained since the base; more are pending */
     uint64_t checked_ns;            /* when the base was last found in the destination */
     uint64_t reported, reported_ns; /* a hash of the last state that was reported, and when */
+    pthread_t thread;               /* the saver */
+    uint64_t began_ns;              /* when the latest base was begun */
+    /* The bases that were begun since the last one that has all nodes with a stream. It is the
+     * exponent of the backoff, and stops at DOUBLINGS_MAX. */
+    unsigned attempt_count;
 
-    /* The next base. While `is_saving` is set, the thread owns `saver` and `pruned_ns`. */
+    /* The saver owns these in SAVER_RUNNING, and the main thread otherwise. */
     struct backup_source saver;
-    pthread_t thread;
-    bool has_thread;
-    atomic_bool is_saving;
-    _Atomic(struct backup_set *) saved; /* its result, until a round adopts it */
-    uint64_t began_ns, pruned_ns;
-    unsigned attempt_count; /* since the last base that has all nodes with a stream */
+    uint64_t pruned_ns;
+
+    /* Both threads change these. The saver puts a new base in `saved`, and a round takes it. */
+    _Atomic(enum saver_state) saver_state;
+    _Atomic(struct backup_set *) saved;
 };
 
 static uint64_t get_now_ns(void)
@@ -50,6 +76,14 @@ static uint64_t get_now_ns(void)
     return base_clock_mono(node_real_clock()).ns;
 }
 
+static void enter_phase(struct follower *f, enum phase phase)
+{
+    BASE_ASSERT(phase >= f->phase);
+    BASE_ASSERT((phase == PHASE_FOLLOWING) == (f->base != NULL));
+    f->phase = phase;
+}
+
+/* Records the last state with all keyspaces: `point` itself, or the one that it names. */
 static void note_complete(struct follower *f, const struct backup_set *point)
 {
     snprintf(f->complete.id, sizeof f->complete.id, "%s",
@@ -64,6 +98,7 @@ static void report_removal(void *follower, const struct backup_summary *backup)
     ((struct follower *)follower)->options->notify("removed backup %s", backup->id);
 }
 
+/* Applies the retention, at most twice in a base interval. Runs on the saver. */
 static void prune_backups(struct follower *f, const struct backup_set *newest)
 {
     struct base_err err = {0};
@@ -82,16 +117,21 @@ static void prune_backups(struct follower *f, const struct backup_set *newest)
         f->options->notify("warning: cannot remove old backups now: %s", err.text);
 }
 
+/* The main function of the saver. */
 static void *save_base(void *follower)
 {
     struct follower *f = follower;
     struct backup_lock *lock;
     struct base_err err = {0};
+    BASE_ASSERT(f->saver_state == SAVER_RUNNING);
+
     int rc = backup_lock_acquire(f->dest, BACKUP_LOCK_CREATE, &lock, &err);
     if (rc == BASE_OK)
         rc = backup_source_save(&f->saver, f->dest, lock, false, &err);
     backup_lock_release(lock);
 
+    /* The base is handed over before pruning, so that the points need not wait. `newest` may borrow
+     * from it, because the main thread keeps it until this thread has ended. */
     if (rc == BASE_OK) {
         const struct backup_set newest = *f->saver.backup;
         f->options->report_base(&f->saver);
@@ -102,38 +142,45 @@ static void *save_base(void *follower)
         f->options->notify("warning: cannot store a base backup: %s", err.text);
     }
 
-    /* After other failures, the next attempt needs the files that pruning would remove. */
+    /* Only a full destination is pruned after a failure. Otherwise the next attempt can reuse the
+     * files that this one has sent, which pruning would remove. */
     if (rc == BASE_E_NOSPACE && f->saver.backup)
         prune_backups(f, f->saver.backup);
 
     backup_source_close(&f->saver);
-    f->is_saving = false;
+    f->saver_state = SAVER_FINISHED;
     return NULL;
 }
 
+/* Starts the saver. An urgent base runs at normal priority, because the points wait for it. */
 static void begin_base(struct follower *f, bool is_urgent)
 {
     struct base_err err = {0};
-    if (f->has_thread)
+    BASE_ASSERT(f->phase != PHASE_RESUMING);
+    BASE_ASSERT(f->saver_state != SAVER_RUNNING && !f->saved);
+    if (f->saver_state == SAVER_FINISHED)
         pthread_join(f->thread, NULL);
+
+    if (f->phase != PHASE_FOLLOWING)
+        enter_phase(f, f->phase == PHASE_NO_BASE ? PHASE_FIRST_BASE : PHASE_REPEATED_BASE);
     f->began_ns = get_now_ns();
     f->attempt_count += f->attempt_count < DOUBLINGS_MAX;
     for (size_t i = 0; i < f->streams.count; i++)
-        f->streams.items[i].before_next = f->streams.items[i].mark;
+        f->streams.items[i].before_base = f->streams.items[i].mark;
 
     const int rc = backupi_source_clone(f->source, &f->saver, &err);
     memcpy(f->saver.complete_id, f->complete.id, BACKUP_ID_SIZE);
     f->saver.is_urgent = is_urgent;
-    f->is_saving = true;
-    f->has_thread = rc == BASE_OK && node_thread_start(&f->thread, "ringlet-backup", STACK_SIZE,
-                                                       save_base, f, &err) == BASE_OK;
-    if (!f->has_thread) {
+    f->saver_state = SAVER_RUNNING;
+    if (rc != BASE_OK || node_thread_start(&f->thread, "ringlet-backup", STACK_SIZE, save_base, f,
+                                           &err) != BASE_OK) {
         f->options->notify("warning: cannot begin a base backup: %s", err.text);
         backup_source_close(&f->saver);
-        f->is_saving = false;
+        f->saver_state = SAVER_NONE;
     }
 }
 
+/* Returns whether the last round has left out a node because it needs a new base. */
 static bool is_base_awaited(const struct follower *f)
 {
     for (size_t i = 0; i < f->source->member_count; i++)
@@ -146,7 +193,7 @@ static bool is_base_awaited(const struct follower *f)
 static bool is_base_due(const struct follower *f, bool has_point)
 {
     const uint64_t age_ns = get_now_ns() - f->began_ns;
-    if (f->is_saving || f->saved || !f->has_resumed)
+    if (f->saver_state == SAVER_RUNNING || f->saved || f->phase == PHASE_RESUMING)
         return false;
     if (age_ns >= f->options->base_interval_ns)
         return true;
@@ -159,7 +206,7 @@ static bool is_base_due(const struct follower *f, bool has_point)
 
     /* While the points continue, one base after the last move covers all gained ranges. */
     return (is_base_awaited(f) || (f->has_gains && !(f->source->has_point && f->is_moving))) &&
-           (!f->has_thread || age_ns >= backoff_ns);
+           (f->saver_state == SAVER_NONE || age_ns >= backoff_ns);
 }
 
 /* Adopts a new base, and gives up one that has been removed from the destination. */
@@ -170,13 +217,17 @@ static void update_base(struct follower *f)
         backup_free(f->base);
         f->base = saved;
         f->has_gains = false;
+        enter_phase(f, PHASE_FOLLOWING);
         if (saved->complete_id ? !f->complete.id[0] : saved->taken_us >= f->complete.taken_us)
             note_complete(f, saved);
+
+        /* A clock that was far ahead must not go on dating the points once it is correct. */
         if (f->last_us > saved->taken_us + BACKUP_SKEW_MAX_S * INT64_C(1000000))
             f->last_us = 0;
         if (backupi_streams_adopt(&f->streams, saved))
             f->attempt_count = 0;
     }
+
     if (!f->base || get_now_ns() - f->checked_ns < 2 * f->options->interval_ns)
         return;
 
@@ -204,6 +255,7 @@ static int resume(struct follower *f, struct base_err *err)
         f->last_us = point->taken_us;
         point->base = NULL;
 
+        /* The next base is due after a sixteenth of the base interval at most. */
         const uint64_t age_ns = (uint64_t)(marks->taken_us - f->base->taken_us) * 1000,
                        least_ns = f->options->base_interval_ns / 16 * 15;
         f->began_ns = get_now_ns() - (age_ns > least_ns ? age_ns : least_ns);
@@ -213,14 +265,17 @@ static int resume(struct follower *f, struct base_err *err)
     }
 
     backup_free(point);
-    f->has_resumed =
-        rc == BASE_OK || rc == BASE_E_NOTFOUND || rc == BASE_E_CORRUPT || rc == BASE_E_CONDITION;
-    return f->has_resumed ? BASE_OK : rc;
+    if (rc != BASE_OK && rc != BASE_E_NOTFOUND && rc != BASE_E_CORRUPT && rc != BASE_E_CONDITION)
+        return rc;
+    enter_phase(f, f->base ? PHASE_FOLLOWING : PHASE_NO_BASE);
+    return BASE_OK;
 }
 
-/* A keyspace that lacks its nodes, as one with a single replica easily does, must not stop the
- * backup of the others. If that lasts, the function stores partial points, and returns
- * CONDITION. */
+/* Stores the manifest of a point whose logs have been shipped.
+ *
+ * A keyspace that lacks its nodes, as one with a single replica easily does, must not stop the
+ * backup of the others. Once no point has been complete for one and a half intervals, the function
+ * therefore stores a partial point, and returns CONDITION. */
 static int write_point(struct follower *f, struct backup_set *point, struct base_err *err)
 {
     struct base_err lack = {0};
@@ -245,12 +300,13 @@ static int write_point(struct follower *f, struct backup_set *point, struct base
     return BASE_OK;
 }
 
+/* Performs the work of one round. Returns CONDITION if it has stored only a partial point. */
 static int store_point(struct follower *f, struct base_err *err)
 {
     struct backup_source *s = f->source;
     BASE_TRY(backupi_source_refresh(s, err));
     BASE_TRY(backupi_source_mark(s, err));
-    if (!f->has_resumed)
+    if (f->phase == PHASE_RESUMING)
         BASE_TRY(resume(f, err));
 
     f->is_moving = s->backup->ring && !ring_is_stable(s->backup->ring);
@@ -264,8 +320,8 @@ static int store_point(struct follower *f, struct base_err *err)
     return write_point(f, s->backup, err);
 }
 
-/* Reports the outcome of a round if it differs from the last, and a lasting problem every
- * minute. */
+/* Reports the outcome of a round if it differs from the last, and a lasting problem every minute.
+ * `state` is 0 if the round has succeeded with all members. */
 static void report_round(struct follower *f, int rc, const struct base_err *err)
 {
     const struct backup_source *s = f->source;
@@ -307,7 +363,7 @@ static int run_rounds(struct follower *f, struct base_err *err)
         const int64_t previous_us = f->last_us;
         const int rc = store_point(f, err);
         BASE_TRY(f->source->check_cancelled(err));
-        if (!f->has_resumed && (rc == BASE_E_CONFIG || rc == BASE_E_UNAUTHORIZED))
+        if (f->phase == PHASE_RESUMING && (rc == BASE_E_CONFIG || rc == BASE_E_UNAUTHORIZED))
             return rc;
 
         f->source->has_point = rc == BASE_OK;
@@ -319,12 +375,14 @@ static int run_rounds(struct follower *f, struct base_err *err)
                         rc == BASE_OK || (is_partial && f->attempt_count > URGENT_DOUBLINGS_MAX)))
             begin_base(f, rc != BASE_OK);
 
-        /* The nodes expect points from the first one on, or once the start has met a failure. */
-        if (rc == BASE_OK || is_partial ||
-            (!f->base && f->attempt_count != 1 && f->source->members))
+        /* A node that expects points warns when they are overdue. It learns to expect them with the
+         * first one, or once the start has met a failure. A first base may take any time. */
+        const bool has_failed_to_start = !f->base && f->phase != PHASE_FIRST_BASE;
+        if (rc == BASE_OK || is_partial || (has_failed_to_start && f->source->members))
             backupi_source_record(f->source, rc == BASE_OK ? f->last_us : 0,
                                   (unsigned)((interval_ns + SECOND_NS - 1) / SECOND_NS));
 
+        /* A round that has stored nothing is repeated sooner. */
         const bool retries = f->last_us == previous_us && interval_ns > RETRY_NS;
         const uint64_t due_ns = began_ns + (retries ? RETRY_NS : interval_ns),
                        now_ns = get_now_ns();
@@ -341,7 +399,7 @@ int backup_source_follow(struct backup_source *source, struct backup_objects *de
     source->is_followed = true;
     const int rc = run_rounds(&f, err);
 
-    if (f.has_thread)
+    if (f.saver_state != SAVER_NONE)
         pthread_join(f.thread, NULL);
     backup_free(f.saved);
     backup_free(f.base);

@@ -1,4 +1,5 @@
-/* The nodes that are backed up (source.h). */
+/* The members of a source (source.h): finding them, running a command on all of them at once, and
+ * reading their files and logs, from the data directory or over HTTP. */
 #include "features/backup/source/source_private.h"
 
 #include <errno.h>
@@ -55,11 +56,13 @@ struct reader {
     uint64_t piece_offset;
 };
 
+/* The source's thread uses `http` and the endpoints. Each worker uses its own reader, and reads the
+ * names, URLs and tokens of the endpoints, which do not change while workers run. */
 struct backupi_connections {
     struct http http;
     struct endpoint *endpoints; /* of the source's `members` */
     struct reader readers[BACKUP_WORKERS];
-    bool borrows_sessions;
+    bool borrows_logins; /* another source logs out of the endpoints' sessions */
 };
 
 /* HTTP. */
@@ -74,10 +77,12 @@ static void close_http(struct http *http)
 static void on_done(struct net_http_call *call)
 {
     struct http *http = BASE_CONTAINER(call, struct request, call)->http;
+    BASE_ASSERT(http->pending_count > 0);
     if (--http->pending_count == 0)
         net_loop_stop(http->loop);
 }
 
+/* Checks for a cancellation, which a signal handler cannot announce to the loop. */
 static void on_poll(struct net_timer *timer)
 {
     struct http *http = BASE_CONTAINER(timer, struct http, poll);
@@ -301,7 +306,7 @@ void backup_source_close(struct backup_source *source)
 
     for (size_t i = 0; i < source->member_count; i++) {
         struct endpoint *e = &source->connections->endpoints[i];
-        if (source->log_out && e->token[0] && !source->connections->borrows_sessions)
+        if (source->log_out && e->token[0] && !source->connections->borrows_logins)
             source->log_out(source->ctx, e->url, e->token);
         base_buf_fini(&source->members[i].response);
         base_buf_fini(&e->request.call.response_body);
@@ -365,7 +370,7 @@ int backupi_source_clone(const struct backup_source *from, struct backup_source 
 
     BASE_TRY(allocate_connections(to, err));
     BASE_TRY(allocate_members(to, ring->member_count, err));
-    to->connections->borrows_sessions = true;
+    to->connections->borrows_logins = true;
     to->member_count = 0;
 
     /* A replacement may have the address of the member that it replaces. */
@@ -386,8 +391,10 @@ int backupi_source_clone(const struct backup_source *from, struct backup_source 
     return BASE_OK;
 }
 
-/* A change of the members always shows in their number, or in one that is left out. If no member
- * has responded, the URL may lead to new ones. Failing that, the known ones may come back. */
+/* The source is opened again unless the last round had all members, because a change of the members
+ * always shows in their number, or in one that is left out. The new list comes from the last
+ * round's ring or, if no member has responded, from the URL. If that fails too, the old list stays,
+ * because those members may come back. */
 int backupi_source_refresh(struct backup_source *s, struct base_err *err)
 {
     struct backup_source next;
@@ -397,12 +404,12 @@ int backupi_source_refresh(struct backup_source *s, struct base_err *err)
         if (rc != BASE_OK) {
             backup_source_close(&next);
             BASE_TRY(s->members ? BASE_OK : rc);
-        } else {
+        } else { /* `next` takes over the logins */
             if (s->connections)
-                s->connections->borrows_sessions = true;
+                s->connections->borrows_logins = true;
             backup_source_close(s);
             *s = next;
-            s->connections->borrows_sessions = false;
+            s->connections->borrows_logins = false;
         }
     }
 
@@ -563,6 +570,9 @@ int backupi_source_read_log(struct backup_source *source, size_t worker,
     struct reader *reader = &source->connections->readers[worker];
     struct request *r = &reader->request;
     const struct endpoint *e = find_endpoint(source, node->name);
+    BASE_ASSERT(worker < BACKUP_WORKERS && e);
+
+    /* A node of release 0.7.0 has no gains in its mark, and refuses the fifth argument. */
     snprintf(r->url, sizeof r->url,
              "%.95s/api/v1/checkpoint-log?args=%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "%s",
              e->url, args[0], args[1], args[2], args[3], node->gains.data ? ",gains" : "");

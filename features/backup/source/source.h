@@ -9,7 +9,7 @@
 struct backup_member {
     const char *name; /* HOST:PORT, or the data directory */
     bool is_left_out; /* it receives no more ordinary commands, and `err` keeps the reason */
-    bool has_begun;   /* it has been asked to begin a checkpoint */
+    bool has_begun;   /* it has been asked to begin a checkpoint, which must be ended */
     unsigned timeout_count, busy_count; /* of its attempts to begin a checkpoint */
     /* The outcome of the last command. */
     int rc;
@@ -17,7 +17,8 @@ struct backup_member {
     struct base_buf response;
 };
 
-/* The caller sets the members up to `ctx`, which are borrowed, and zeroes the others. */
+/* The caller sets the members up to `ctx`, which are borrowed, and zeroes the others. A clone gets
+ * all members before `members`. One thread at a time may use a source. */
 struct backup_source {
     struct node_session *session; /* on the data directory `dir`; NULL for a cluster */
     const char *dir;

@@ -38,7 +38,7 @@ struct backup_member *backupi_source_find(const struct backup_source *source, co
 /* Gets new credentials for the members that have refused the last command, and leaves out those for
  * which that fails. Returns whether the command is worth repeating. */
 bool backupi_source_authenticate(struct backup_source *source);
-/* Opens a second source with connections of its own, which borrows the sessions of `from`. Its
+/* Opens a second source with connections of its own, which borrows the logins of `from`. Its
  * members are those that the last checkpoints have shown. Close it even after a failure. */
 BASE_MUST int backupi_source_clone(const struct backup_source *from, struct backup_source *to,
                                    struct base_err *err);
@@ -50,9 +50,10 @@ BASE_MUST int backupi_source_refresh(struct backup_source *source, struct base_e
 
 /* Marks the members' commit logs at one instant, and sets source->backup to their descriptions. */
 BASE_MUST int backupi_source_mark(struct backup_source *source, struct base_err *err);
-/* Sends the members the time of a backup, which their own clocks might misstate, and unless it is
- * 0, the seconds after which they should expect the next. A time of 0 only makes them expect
- * one. */
+/* Records on the members that a backup was taken at `taken_us`. The time is sent because their own
+ * clocks might be wrong. Unless `interval_s` is 0, they expect the next backup after so many
+ * seconds. If `taken_us` is 0, they record no backup, but still expect one. Failures are
+ * ignored. */
 void backupi_source_record(struct backup_source *source, int64_t taken_us, unsigned interval_s);
 
 /* streams.c. */
@@ -64,9 +65,10 @@ struct backupi_stream {
     size_t log_count, log_capacity;
     struct lsm_log_cursor end, mark; /* where the logs end, and the node's latest mark */
     uint64_t cpu_ns;                 /* that shipping it took in the last round */
-    bool continues_base;
-    /* The last mark before the follower began its latest base, or zero if the stream is younger. */
-    struct lsm_log_cursor before_next;
+    bool continues_base;             /* the current base and `logs` leave no gap up to `end` */
+    /* The last mark before the follower began its latest base, or zero if the stream is younger.
+     * Unless it is zero, the stream will continue that base once it is adopted. */
+    struct lsm_log_cursor before_base;
 };
 struct backupi_streams {
     struct backupi_stream *items;
@@ -78,13 +80,14 @@ struct backupi_streams {
 BASE_MUST int backupi_streams_resume(struct backupi_streams *streams,
                                      const struct backup_set *point, struct base_err *err);
 /* Stores the logs up to the marks in source->backup, and turns that into a point, which borrows
- * from the streams. It leaves out the nodes that fail, and with STALE those that need a new
- * base. It spreads the work over about `paced_ns`. */
+ * from the streams. It spreads the work over about `paced_ns`. A member that fails is left out, and
+ * its outcome is STALE if it needs a new base. The function itself fails only with an error of
+ * `dest`, a cancellation or NOMEM. */
 BASE_MUST int backupi_streams_ship(struct backupi_streams *streams, struct backup_source *source,
                                    struct backup_objects *dest, uint64_t paced_ns,
                                    struct base_err *err);
-/* Makes the streams continue the base that was last begun. Removes those of the nodes that it
- * lacks, and returns whether there were none. */
+/* Makes the streams continue `base`, which is the one that was last begun. Removes the streams of
+ * the nodes that it lacks, and returns true if it has removed none. */
 bool backupi_streams_adopt(struct backupi_streams *streams, const struct backup_set *base);
 void backupi_streams_clear(struct backupi_streams *streams);
 

@@ -1,6 +1,6 @@
 /* `ringlet backup create`: takes checkpoints of one instant on all nodes, and copies them
  * (docs/decisions/0065). A checkpoint has the ID of its backup. The marks of a follower are taken
- * by the same steps. */
+ * by the same steps, which README.md lists. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -25,6 +25,7 @@ enum {
     WRITE_TIMEOUT_MS = 300 * 1000, /* half of a checkpoint's lease */
 };
 
+/* Returns the number of members that are not left out. */
 static size_t count_present(const struct backup_source *s)
 {
     size_t count = 0;
@@ -101,9 +102,9 @@ static uint64_t get_number(const struct backup_member *m, const char *key)
     return m->is_left_out ? 0 : base_json_get_u64(base_buf_view(&m->response), key, 0);
 }
 
-/* Waits until all probed members accept a hold. Trying earlier would use up the allowance of those
- * that accept it. */
-static int wait_for_allowance(struct backup_source *s, struct base_err *err)
+/* Waits until all probed members would accept a hold. Each limits the share of the time for which
+ * it holds writes, and an attempt that one refuses would still count against the others' limits. */
+static int wait_for_hold_limits(struct backup_source *s, struct base_err *err)
 {
     uint64_t delay_ms = 0;
     for (size_t i = 0; i < s->member_count; i++) {
@@ -130,9 +131,10 @@ static void compare_epochs(struct backup_source *s)
 /* Makes one attempt, and returns BUSY if another may succeed. Writes may then still be held. */
 static int try_checkpoints(struct backup_source *s, struct base_err *err)
 {
-    const bool holds = count_present(s) > 1;
+    BASE_ASSERT(s->backup->node_count == 0);
+    const bool holds = count_present(s) > 1; /* one node's checkpoint is of one instant anyway */
     if (holds)
-        BASE_TRY(wait_for_allowance(s, err));
+        BASE_TRY(wait_for_hold_limits(s, err));
 
     const uint64_t began_ns = base_clock_mono(node_real_clock()).ns;
     int rc = run_step(s, s->takes_marks ? "mark" : "begin", holds ? "--hold" : NULL,
@@ -177,9 +179,12 @@ static int begin_backup(struct backup_source *s, struct backup_objects *dest, st
     return BASE_OK;
 }
 
+/* Sets s->backup to the descriptions of the checkpoints or marks, and retries with a backoff. For
+ * marks, `dest` is NULL. Checkpoints must be ended by the caller, also after a failure. */
 static int take_checkpoints(struct backup_source *s, struct backup_objects *dest,
                             struct base_err *err)
 {
+    BASE_ASSERT(s->takes_marks == !dest);
     BASE_TRY(begin_backup(s, dest, err));
     BASE_TRY(probe_members(s, err));
 
@@ -214,7 +219,7 @@ int backupi_source_mark(struct backup_source *s, struct base_err *err)
     return take_checkpoints(s, NULL, err);
 }
 
-/* Warnings. */
+/* Reporting and ending. */
 
 static void warn_of_member(struct backup_source *s, const struct backup_member *m)
 {
@@ -254,7 +259,9 @@ static void end_checkpoints(struct backup_source *s, bool is_backed_up)
                                             .is_for_left_out = true};
 
     char text[2 * BASE_ERR_TEXT_SIZE];
-    if (is_backed_up && !s->backup->complete_id && !s->has_point) /* the points are newer */
+
+    /* A partial backup does not count, and neither does a base that is older than the points. */
+    if (is_backed_up && !s->backup->complete_id && !s->has_point)
         backupi_source_record(s, s->backup->taken_us, 0);
     if (backupi_source_run(s, &end, NULL) != BASE_OK ||
         backupi_source_run(s, &discard, NULL) != BASE_OK)

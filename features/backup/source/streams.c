@@ -29,11 +29,12 @@ static struct backupi_stream *find_stream(const struct backupi_streams *all,
     return NULL;
 }
 
-/* This must not write the host ID, which other workers may be reading. */
+/* Empties the stream, and moves it to the cursor of `at`. This must not write the host ID, which
+ * other workers may be reading. */
 static void restart_stream(struct backupi_stream *stream, const struct backup_node *at)
 {
     stream->end = stream->mark = (struct lsm_log_cursor){at->log_position, at->log_check};
-    stream->before_next = (struct lsm_log_cursor){0};
+    stream->before_base = (struct lsm_log_cursor){0};
     stream->continues_base = false;
     stream->log_count = 0;
 }
@@ -107,9 +108,9 @@ bool backupi_streams_adopt(struct backupi_streams *all, const struct backup_set 
                 stream.logs[stream.log_count++] = stream.logs[k];
 
         /* A stream that has fallen behind skips the log that the base has made unnecessary. */
-        if (stream.end.position < stream.before_next.position)
-            stream.end = stream.before_next;
-        stream.continues_base = stream.before_next.position > 0;
+        if (stream.end.position < stream.before_base.position)
+            stream.end = stream.before_base;
+        stream.continues_base = stream.before_base.position > 0;
         all->items[all->count++] = stream;
     }
     return all->count == count;
@@ -125,6 +126,8 @@ void backupi_streams_clear(struct backupi_streams *all)
 
 /* Shipping. */
 
+/* One round of shipping. Each worker takes the next node, and then alone uses that node's stream
+ * and member. All else that the workers share is atomic or constant until they have ended. */
 struct shipper {
     struct backupi_streams *streams;
     struct backup_source *source;
@@ -165,9 +168,9 @@ static uint64_t get_cpu_ns(const struct shipment *t)
     return read_clock_ns(CLOCK_THREAD_CPUTIME_ID) - t->began_cpu_ns;
 }
 
-/* Spreads as much work as the last round had, as PostgreSQL spreads a checkpoint. A burst would
- * delay the writes of the nodes that serve it or share this machine, whereas a lower priority could
- * starve the points. */
+/* Sleeps so that as much CPU time as this stream took in the last round would be spread over
+ * `paced_ns`, as PostgreSQL spreads a checkpoint. A burst would delay the writes of the nodes that
+ * serve it or share this machine, whereas a lower priority could starve the points. */
 static int pace(struct backup_meter *pacer, uint64_t bytes, struct base_err *err)
 {
     const struct shipment *t = BASE_CONTAINER(pacer, struct shipment, pacer);
@@ -221,6 +224,8 @@ static int store_piece(struct shipment *t, uint64_t end, struct base_err *err)
     return rc == BASE_OK ? add_log(t->stream, &log, err) : rc;
 }
 
+/* Stores the node's log up to its mark. Returns STALE if the stream must begin again, and
+ * OVERLOADED if the time is up, in which case the next round continues without pacing. */
 static int ship_stream(struct shipment *t, struct base_err *err)
 {
     struct backupi_stream *stream = t->stream;
@@ -230,7 +235,9 @@ static int ship_stream(struct shipment *t, struct base_err *err)
     t->paced_ns = is_behind ? 0 : t->shipper->paced_ns;
 
     stream->mark = (struct lsm_log_cursor){t->mark->log_position, t->mark->log_check};
-    if ((!stream->continues_base && !stream->before_next.position) ||
+
+    /* A log that continues neither the current base nor the next one is of no use. */
+    if ((!stream->continues_base && !stream->before_base.position) ||
         stream->log_count >= PIECES_MAX)
         return BASE_E_STALE;
 
@@ -255,6 +262,7 @@ static void *run_worker(void *shipper)
     const struct backup_set *marks = s->source->backup;
     const size_t worker = s->next_worker++;
     struct base_buf frames = {.len_max = SIZE_MAX};
+    BASE_ASSERT(worker < BACKUP_WORKERS);
 
     for (size_t i; (i = s->next_node++) < marks->node_count;) {
         const struct backup_node *mark = &marks->nodes[i];
@@ -301,7 +309,8 @@ static int describe_stream(const struct backupi_stream *stream, const struct bac
     return BASE_OK;
 }
 
-/* Replaces the marks in `point` by the streams that have reached them, and then the absent ones. */
+/* Replaces the marks in `point` by the streams that have reached them. The other streams that
+ * continue the base follow as absent nodes, so that a restarted follower can resume them too. */
 static int list_nodes(const struct shipper *s, struct backup_set *point, struct base_err *err)
 {
     const struct backupi_streams *all = s->streams;
@@ -327,6 +336,7 @@ static int list_nodes(const struct shipper *s, struct backup_set *point, struct 
 int backupi_streams_ship(struct backupi_streams *all, struct backup_source *source,
                          struct backup_objects *dest, uint64_t paced_ns, struct base_err *err)
 {
+    BASE_ASSERT(source->takes_marks && source->backup->node_count > 0);
     const size_t nodes_per_worker = (source->backup->node_count - 1) / BACKUP_WORKERS + 1;
     struct shipper s = {.paced_ns = paced_ns / nodes_per_worker,
                         .streams = all,

@@ -67,7 +67,7 @@ static bool purges_earlier(const struct model_table_options *a, const struct mod
            (model_tombstone_gc(b) == MODEL_TOMBSTONE_GC_IMMEDIATE && model_gc_get_grace_s(a) > 0);
 }
 
-/* Adds the options of `old` that keep or guard data, and that the table `from` would weaken. */
+/* Adds the options of `old` that retain or protect data, and that the table `from` would weaken. */
 static void add_weakened_options(const struct model_table *old, const struct model_table *from,
                                  struct base_buf *out)
 {

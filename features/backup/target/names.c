@@ -1,8 +1,12 @@
 /* The names and original IDs of the owned tables that a restore loads (target_private.h).
  *
- * The registry knows a definition's table by its original ID, which a loaded table inherits
- * (docs/decisions/0057). A table gets the name that the registry has for that ID. Neither a restore
- * nor a rename changes the ID, so a repeated or resumed restore chooses the same definition. */
+ * An owned table belongs to the virtual table that has created it without naming a keyspace. That
+ * is its definition. The SQLite database file lists its definitions in a registry
+ * (docs/decisions/0057).
+ *
+ * The registry identifies a definition's table by its original ID, which a loaded table inherits.
+ * A table gets the name that the registry has for that ID. Neither a restore nor a rename changes
+ * the ID, so a repeated or resumed restore chooses the same definition. */
 #include <limits.h>
 #include <sqlite3.h>
 #include <stdio.h>

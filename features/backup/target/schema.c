@@ -712,8 +712,8 @@ static int create_schema(struct editor *e)
 {
     const struct backupi_selection *s = e->selection;
     BASE_TRY(e->target->get_topology(e->session, &e->arena, &e->topology, e->err));
-    /* What a guardrail can refuse comes first. So do all drops, because one table's index may have
-     * the name of another's. */
+    /* The changes that a guardrail can refuse come first. So do all drops, because one table's
+     * index may have the name of another's. */
     if (e->is_staging)
         BASE_TRY(backup_load_replace_tables(e->session, &(struct model_table){0}, 0, e->err));
     BASE_TRY(clear_tables(e));
