@@ -11,6 +11,7 @@
 #include "base/checksum.h"
 #include "node/client.h"
 #include "node/os/host.h"
+#include "node/os/latch.h"
 
 #define NS_PER_S UINT64_C(1000000000)
 #define INTERRUPT_CHECK_NS (NS_PER_S / 50)
@@ -140,11 +141,7 @@ static int start_worker(struct pages_client *client, enum pages_task task, struc
     *worker = (struct worker){client, task, .due_ns = PAGES_NEVER, .stop_ns = PAGES_NEVER};
     BASE_TRY(pages_store_open(&client->config, &worker->store, err));
 
-    pthread_condattr_t monotonic;
-    pthread_condattr_init(&monotonic);
-    pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
-    pthread_cond_init(&worker->changed, &monotonic);
-    pthread_condattr_destroy(&monotonic);
+    node_cond_init(&worker->changed);
     pthread_mutex_init(&worker->mutex, NULL);
 
     const int rc =

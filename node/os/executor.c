@@ -27,6 +27,7 @@
 
 #include "base/clock.h"
 #include "base/err.h"
+#include "node/os/latch.h"
 #include "node/os/os.h"
 
 #define READ_THREADS 32 /* the default limit of BASE_LANE_READ */
@@ -431,11 +432,8 @@ int node_executor_open(struct base_executor **out, struct base_err *err)
         return base_err_no_memory(err, "executor");
     executor->executor.ops = &executor_ops;
 
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
     pthread_mutex_init(&executor->done_mutex, NULL);
-    pthread_cond_init(&executor->done, &attr);
+    node_cond_init(&executor->done);
 
     for (int i = 0; i < BASE_LANE_COUNT; i++) {
         struct lane *lane = &executor->lanes[i];
@@ -443,9 +441,8 @@ int node_executor_open(struct base_executor **out, struct base_err *err)
         lane->ready_end = &lane->ready_head;
         lane->stats.threads_max = i == BASE_LANE_READ ? READ_THREADS : 1;
         pthread_mutex_init(&lane->mutex, NULL);
-        pthread_cond_init(&lane->work, &attr);
+        node_cond_init(&lane->work);
     }
-    pthread_condattr_destroy(&attr);
     *out = &executor->executor;
     return BASE_OK;
 }

@@ -7,14 +7,18 @@
 
 #define SECOND_NS 1000000000
 
-void node_latch_init(struct node_latch *latch, size_t count)
+void node_cond_init(pthread_cond_t *cond)
 {
     pthread_condattr_t attributes;
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&latch->reached_zero, &attributes);
+    pthread_cond_init(cond, &attributes);
     pthread_condattr_destroy(&attributes);
+}
 
+void node_latch_init(struct node_latch *latch, size_t count)
+{
+    node_cond_init(&latch->reached_zero);
     pthread_mutex_init(&latch->mutex, NULL);
     latch->count = count;
 }

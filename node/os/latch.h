@@ -20,6 +20,9 @@ struct node_latch {
     size_t count;
 };
 
+/* Initializes a condition variable whose timeouts refer to CLOCK_MONOTONIC. */
+void node_cond_init(pthread_cond_t *cond);
+
 void node_latch_init(struct node_latch *latch, size_t count);
 void node_latch_fini(struct node_latch *latch);
 /* Subtracts `by`, which may be 0 and must not exceed the remaining count. */

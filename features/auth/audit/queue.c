@@ -21,6 +21,7 @@
 #include "features/auth/audit/audit_private.h"
 #include "features/auth/audit/files.h"
 #include "node/core/parts.h"
+#include "node/os/latch.h"
 
 enum {
     CHUNK_SIZE = 64 << 10,
@@ -357,7 +358,6 @@ void authi_audit_make_batch_id(struct auth_audit *audit, char out[37])
 
 struct auth_audit *authi_audit_new(const struct authi_audit_config *config)
 {
-    pthread_condattr_t attributes;
     struct auth_audit *audit = calloc(1, sizeof *audit);
     if (!audit)
         return NULL;
@@ -375,10 +375,7 @@ struct auth_audit *authi_audit_new(const struct authi_audit_config *config)
 
     pthread_mutex_init(&audit->start_mutex, NULL);
     pthread_mutex_init(&audit->mutex, NULL);
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&audit->wakeup, &attributes);
-    pthread_condattr_destroy(&attributes);
+    node_cond_init(&audit->wakeup);
     return audit;
 }
 
