@@ -132,7 +132,7 @@ int lsmi_record_file_visit(struct lsmi_record_file *f, uint64_t seed, uint64_t o
             BASE_TRY(skip_to_next_record(f, seed, &offset, err));
         }
 
-        if (begin < offset)
+        if (begin < offset && visitor->gap)
             BASE_TRY(visitor->gap(visitor->ctx, begin, offset - begin, synced > base + begin));
     }
     return BASE_OK;

@@ -28,6 +28,7 @@ struct lsm_records_head {
     uint64_t salt, seed;     /* `seed` is the seed of the record checksums */
     bool is_corrupt;         /* checksum mismatch; the other fields are unreliable */
 };
+/* `head` and `gap` may be NULL. */
 struct lsm_records_visitor {
     int (*head)(void *ctx, const struct lsm_records_head *head);
     int (*record)(void *ctx, uint64_t offset, const struct lsm_record *record);

@@ -49,7 +49,7 @@ int lsm_records_visit(struct base_fs *fs, const char *path,
                               "%s: neither a commit log segment nor a manifest", path);
     }
 
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && visitor->head)
         rc = visitor->head(visitor->ctx, &head);
     if (rc == BASE_OK)
         rc = lsmi_record_file_visit(&file, head.seed, head.first,

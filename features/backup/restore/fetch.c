@@ -95,19 +95,6 @@ static int note_edits(void *ctx, uint64_t offset, const struct lsm_record *recor
     return BASE_OK;
 }
 
-/* Opening the store validates the rest of the manifest. */
-static int ignore_head(void *ctx, const struct lsm_records_head *head)
-{
-    (void)ctx, (void)head;
-    return BASE_OK;
-}
-
-static int ignore_gap(void *ctx, uint64_t offset, uint64_t len, bool is_corrupt)
-{
-    (void)ctx, (void)offset, (void)len, (void)is_corrupt;
-    return BASE_OK;
-}
-
 static const struct needed_sstable *find_needed(const struct needed *needed,
                                                 const struct backup_file *file)
 {
@@ -125,7 +112,8 @@ static int add_sstables(struct fetcher *f, size_t index)
 {
     const struct backup_node *node = &f->restore->input.backup->nodes[index];
     struct needed needed = {.restore = f->restore};
-    const struct lsm_records_visitor visitor = {ignore_head, note_edits, ignore_gap, &needed};
+    /* Opening the store validates the rest of the manifest. */
+    const struct lsm_records_visitor visitor = {.record = note_edits, .ctx = &needed};
     char path[NODE_PATH_LEN_MAX];
 
     int rc = BASE_OK;
