@@ -4,9 +4,12 @@
 
 #include "base/consistency.h"
 #include "model/row/mutation.h"
-#include "replication/core/sync.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/write/write.h"
+
+/* A replica may acknowledge a write and then fail before its sync. The other replicas may still
+ * meet the client's consistency level, so the write is repeated up to this many times. */
+#define LEVEL_WRITE_REPEATS 2u
 
 /* The write of a chosen mutation. `hosts` lists the acceptors to notify when it succeeds. */
 struct commit_write {
@@ -72,4 +75,30 @@ bool repli_paxos_commit(struct repl *repl, const struct repli_round *r)
                                                                              : BASE_CL_QUORUM};
     c->write.done = on_commit_written;
     return repli_write_deliver_or_hint(repl, &c->write, 0, &c->sync);
+}
+
+/* The write at the client's consistency level. */
+
+static void on_level_synced(struct repl *repl, struct repli_sync *sync, int rc)
+{
+    struct repli_level_write *w = BASE_CONTAINER(sync, struct repli_level_write, sync);
+    if (rc != BASE_OK && w->repeats_left-- > 0)
+        repli_write_start_committed(repl, &w->write, sync);
+    else
+        w->done(repl, w, w->write.outcome.rc == BASE_OK && rc == BASE_OK);
+}
+
+/* If the write needs no sync or has failed, the barrier is empty and succeeds at once. */
+static void on_level_written(struct repl_write *write)
+{
+    struct repli_level_write *w = BASE_CONTAINER(write, struct repli_level_write, write);
+    repli_sync_wait(w->repl, &w->sync, REPLI_SYNC_URGENT, on_level_synced);
+}
+
+bool repli_level_write_start(struct repl *repl, struct repli_level_write *w, bool must_sync)
+{
+    w->repl = repl;
+    w->repeats_left = LEVEL_WRITE_REPEATS;
+    w->write.done = on_level_written;
+    return repli_write_start_committed(repl, &w->write, must_sync ? &w->sync : NULL);
 }

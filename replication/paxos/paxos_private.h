@@ -31,6 +31,7 @@
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "replication/core/core.h"
+#include "replication/core/sync.h"
 #include "replication/paxos/paxos.h"
 
 struct model_mutation;
@@ -633,9 +634,6 @@ bool repli_round_must_write_first(const struct repl *repl, const struct repli_ro
 /* Returns whether that write must also be durable, because the replicas span data centres. After a
  * power cut, a read at LOCAL_QUORUM would not wait for the accepted value to be written again. */
 bool repli_round_must_sync_first(const struct repli_round *round);
-/* How often that write is repeated if a replica acknowledges it and then fails before its sync.
- * The other replicas may still meet the level. */
-#define REPLI_LEVEL_WRITE_REPEATS 2u
 /* Returns the promise with the highest accepted ballot, or NULL if there is none or that ballot is
  * known to be done. Sets *done to the highest done ballot in the promises, and updates `found`. */
 const struct repli_vote *repli_round_find_accepted(struct repli_round *round, uint64_t *done);
@@ -715,6 +713,20 @@ void repli_transaction_resolve(struct repl *repl, const struct repli_value *valu
 bool repli_transaction_is_resolving(const struct repl *repl, const struct repli_instance *instance);
 void repli_transactions_close(struct repl *repl);
 
+/* Committing (commit.c) and pruning (prune.c). */
+
+/* A plain write of committed mutations at the client's consistency level. The owner zeroes the
+ * struct, sets `write.spec` and `done`, and keeps it allocated until `done` is called. */
+struct repli_level_write {
+    struct repl_write write;
+    struct repli_sync sync;
+    struct repl *repl;
+    unsigned repeats_left; /* an owner that no longer needs the result may set this to 0 */
+    void (*done)(struct repl *repl, struct repli_level_write *w, bool is_level_met);
+};
+/* Starts the write, and calls `done` once, possibly before returning. With `must_sync`, the level
+ * is met only when the replicas have also synced the write. Returns false if it was refused. */
+bool repli_level_write_start(struct repl *repl, struct repli_level_write *w, bool must_sync);
 /* Writes the round's chosen value at QUORUM (LOCAL_QUORUM at LOCAL_SERIAL). On success, notifies
  * the acceptors that were contacted that the round is done. An empty value needs no write, so its
  * round is done at once. The round may be closed as soon as this returns. Returns whether a write

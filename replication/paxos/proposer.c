@@ -33,7 +33,6 @@
 #include "model/row/overwrite/overwrite.h"
 #include "replication/core/reservations.h"
 #include "replication/core/space.h"
-#include "replication/core/sync.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/paxos_private.h"
 #include "replication/paxos/standing.h"
@@ -70,24 +69,15 @@ struct repli_proposal {
     bool may_be_accepted;      /* some acceptor may have accepted ours */
     bool is_finalizing;        /* an empty value is proposed, to make the outcome of ours final */
     bool is_final;             /* ours has taken effect, or never will */
-    struct base_slice own_mutation; /* our own value, as proposed */
-    uint64_t last_own_ballot;       /* the last ballot under which we proposed it */
-    struct level_write *level_write;
+    struct base_slice own_mutation;        /* our own value, as proposed */
+    uint64_t last_own_ballot;              /* the last ballot under which we proposed it */
+    struct repli_level_write *level_write; /* or NULL; it may outlive the proposal */
     /* The ballot under which we first proposed it, and hash_replicas at that time. */
     uint64_t first_own_ballot, own_replicas_hash;
     struct repli_timer deadline, retry_timer, split_timer;
     uint64_t started_ns;
     size_t admitted;                /* bytes charged by repli_admit() */
     struct repl_reservation memory; /* for the rows in the promises */
-};
-
-/* Writes a chosen mutation at the client's consistency level. It may outlive the proposal. */
-struct level_write {
-    struct repl_write write;
-    struct repli_sync sync; /* empty unless repli_round_must_sync_first() */
-    struct repl *repl;
-    struct repli_proposal *proposal; /* NULL once the proposal has ended */
-    unsigned repeats;
 };
 
 /* Sends PREPARE with a new ballot, planning again first if the plan is outdated. */
@@ -101,8 +91,10 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
     repli_timer_disarm(repl, &p->deadline);
     repli_timer_disarm(repl, &p->retry_timer);
     repli_timer_disarm(repl, &p->split_timer);
-    if (p->level_write)
-        p->level_write->proposal = NULL;
+    if (p->level_write) {
+        p->level_write->write.ctx = NULL;
+        p->level_write->repeats_left = 0;
+    }
     repli_round_close(repl, &p->round);
     repli_release_reservation(repl, &p->memory);
     LIST_REMOVE(p, link);
@@ -615,34 +607,22 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
     }
 }
 
-static void on_level_write_synced(struct repl *repl, struct repli_sync *sync, int rc)
+static void on_level_write_done(struct repl *repl, struct repli_level_write *w, bool is_level_met)
 {
-    struct level_write *w = BASE_CONTAINER(sync, struct level_write, sync);
-    const struct repl_write *write = &w->write;
-    struct repli_proposal *p = w->proposal;
-    if (p && rc != BASE_OK && w->repeats++ < REPLI_LEVEL_WRITE_REPEATS) {
-        repli_write_start_committed(repl, &w->write, sync);
-        return;
-    }
-
+    struct repli_proposal *p = w->write.ctx; /* NULL if the proposal has ended */
     if (p) {
         p->level_write = NULL;
-        p->write->outcome.required = write->outcome.required;
-        p->write->outcome.received = write->outcome.received;
-        if (write->outcome.rc == BASE_OK && rc == BASE_OK)
+        p->write->outcome.required = w->write.outcome.required;
+        p->write->outcome.received = w->write.outcome.received;
+        if (is_level_met)
             end_proposal(repl, p, BASE_OK);
         else
             fail_proposal(repl, p, BASE_E_TIMEOUT,
                           "too few replicas acknowledged the commit for the consistency level");
     }
-    base_shared_release(write->spec.bytes);
-    free(w);
-}
 
-static void on_level_write_done(struct repl_write *write)
-{
-    struct level_write *w = BASE_CONTAINER(write, struct level_write, write);
-    repli_sync_wait(w->repl, &w->sync, REPLI_SYNC_URGENT, on_level_write_synced);
+    base_shared_release(w->write.spec.bytes);
+    free(w);
 }
 
 /* Writes our chosen mutation at the client's consistency level, and responds to the client when
@@ -653,7 +633,7 @@ static void on_level_write_done(struct repl_write *write)
 static void write_at_level(struct repl *repl, struct repli_proposal *p, bool has_twin)
 {
     struct repli_value value;
-    struct level_write *w = calloc(1, sizeof *w);
+    struct repli_level_write *w = calloc(1, sizeof *w);
 
     if (!w || !repli_value_get(p->round.value_bytes, &value)) {
         free(w);
@@ -667,17 +647,14 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p, bool has
     p->phase = PHASE_WAITING;
     p->level_write = w;
 
-    w->repl = repl;
-    w->proposal = p;
+    w->done = on_level_write_done;
+    w->write.ctx = p;
     w->write.spec = (struct model_write){.mutations = value.mutation,
                                          .mutation_count = 1,
                                          .bytes = base_shared_acquire(p->round.value),
                                          .consistency = p->round.level.consistency};
-    w->write.done = on_level_write_done;
     w->write.has_twin = has_twin;
-
-    repli_write_start_committed(repl, &w->write,
-                                repli_round_must_sync_first(&p->round) ? &w->sync : NULL);
+    repli_level_write_start(repl, w, repli_round_must_sync_first(&p->round));
 }
 
 /* Continues after a majority has accepted. Commits the value, and then responds to the client or,

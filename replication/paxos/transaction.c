@@ -33,7 +33,6 @@
 #include "model/row/mutation.h"
 #include "replication/core/request_counts.h"
 #include "replication/core/space.h"
-#include "replication/core/sync.h"
 #include "replication/paxos/transaction_private.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
@@ -226,15 +225,12 @@ void repli_txn_retry(struct repli_txn *t, uint64_t after_ns)
 /* Committing. */
 
 /* A plain write of the committed mutations, which `group` holds. It keeps a reference to the
- * transaction. */
+ * transaction. The write to a majority uses only `write` and `sync` of `base`. */
 struct commit_write {
-    struct repl_write write;
-    struct repli_sync sync;
-    struct repl *repl;
+    struct repli_level_write base;
     struct base_buf group;
     struct repli_txn *of; /* its rounds list the acceptors to notify */
     bool responds;        /* the client waits for this write */
-    unsigned repeats;
 };
 
 static void release_transaction(struct repl *repl, struct repli_txn *t)
@@ -245,11 +241,11 @@ static void release_transaction(struct repl *repl, struct repli_txn *t)
 }
 
 /* Frees a commit write and drops its reference to the transaction. */
-static void free_commit_write(struct commit_write *h)
+static void free_commit_write(struct repl *repl, struct commit_write *w)
 {
-    release_transaction(h->repl, h->of);
-    base_buf_fini(&h->group);
-    free(h);
+    release_transaction(repl, w->of);
+    base_buf_fini(&w->group);
+    free(w);
 }
 
 static void respond_committed(struct repli_txn *t, bool is_level_met)
@@ -264,48 +260,37 @@ static void respond_committed(struct repli_txn *t, bool is_level_met)
 
 static void on_majority_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
-    struct commit_write *h = BASE_CONTAINER(sync, struct commit_write, sync);
-    (void)repl;
+    struct commit_write *w = BASE_CONTAINER(sync, struct commit_write, base.sync);
 
     /* After a failure, the acceptors resolve the transaction themselves. */
-    if (rc == BASE_OK && h->write.outcome.rc == BASE_OK)
-        repli_txn_release(h->of, true);
-    free_commit_write(h);
+    if (rc == BASE_OK && w->base.write.outcome.rc == BASE_OK)
+        repli_txn_release(w->of, true);
+    free_commit_write(repl, w);
 }
 
 /* The next transaction on these partitions waits for DONE, so the barrier is normally urgent. In a
  * series on different partitions, the next ACCEPT does the work of its SYNC. */
 static void on_majority_written(struct repl_write *write)
 {
-    struct commit_write *h = BASE_CONTAINER(write, struct commit_write, write);
-    struct repli_txn *t = h->of;
-    if (h->responds)
+    struct commit_write *w = BASE_CONTAINER(write, struct commit_write, base.write);
+    struct repli_txn *t = w->of;
+    if (w->responds)
         respond_committed(t, write->outcome.rc == BASE_OK);
 
     /* The write also fails when the node closes, and the queues have been freed by then. */
     bool is_lazy = t->is_in_series && write->outcome.rc == BASE_OK;
     for (size_t i = 0; is_lazy && i < t->part_count; i++)
-        is_lazy = repli_contention_queue_allow_delay(h->repl, &t->parts[i].round);
-    repli_sync_wait(h->repl, &h->sync, is_lazy ? REPLI_SYNC_LAZY : REPLI_SYNC_URGENT,
+        is_lazy = repli_contention_queue_allow_delay(t->repl, &t->parts[i].round);
+    repli_sync_wait(t->repl, &w->base.sync, is_lazy ? REPLI_SYNC_LAZY : REPLI_SYNC_URGENT,
                     on_majority_synced);
 }
 
-static void on_level_synced(struct repl *repl, struct repli_sync *sync, int rc)
+static void on_level_write_done(struct repl *repl, struct repli_level_write *base,
+                                bool is_level_met)
 {
-    struct commit_write *h = BASE_CONTAINER(sync, struct commit_write, sync);
-    if (rc != BASE_OK && h->repeats++ < REPLI_LEVEL_WRITE_REPEATS) {
-        repli_write_start_committed(repl, &h->write, sync);
-        return;
-    }
-
-    respond_committed(h->of, h->write.outcome.rc == BASE_OK && rc == BASE_OK);
-    free_commit_write(h);
-}
-
-static void on_level_written(struct repl_write *write)
-{
-    struct commit_write *h = BASE_CONTAINER(write, struct commit_write, write);
-    repli_sync_wait(h->repl, &h->sync, REPLI_SYNC_URGENT, on_level_synced);
+    struct commit_write *w = BASE_CONTAINER(base, struct commit_write, base);
+    respond_committed(w->of, is_level_met);
+    free_commit_write(repl, w);
 }
 
 /* Returns whether the partition's mutation must be written at the client's consistency level before
@@ -344,7 +329,7 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
     struct base_buf group;
     struct repli_value value;
     size_t count = 0;
-    bool must_sync = !at_level;
+    bool must_sync = false;
     int rc = BASE_OK, majority = BASE_CL_LOCAL_QUORUM;
     base_buf_init(&group, SIZE_MAX / 2);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
@@ -358,22 +343,25 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
         count++;
     }
 
-    struct commit_write *h = rc == BASE_OK && count ? calloc(1, sizeof *h) : NULL;
-    if (!h) {
+    struct commit_write *w = rc == BASE_OK && count ? calloc(1, sizeof *w) : NULL;
+    if (!w) {
         base_buf_fini(&group);
         return count ? BASE_E_NOMEM : BASE_E_NOTFOUND;
     }
-    *h = (struct commit_write){.repl = repl, .group = group, .of = t, .responds = responds};
-    h->write.spec = (struct model_write){.mutations = base_buf_view(&h->group),
-                                         .mutation_count = count,
-                                         .consistency = at_level ? t->level : majority};
-    h->write.done = at_level ? on_level_written : on_majority_written;
+    *w = (struct commit_write){.group = group, .of = t, .responds = responds};
+    w->base.write.spec = (struct model_write){.mutations = base_buf_view(&w->group),
+                                              .mutation_count = count,
+                                              .consistency = at_level ? t->level : majority};
+    w->base.done = on_level_write_done;
+    w->base.write.done = on_majority_written;
     if (responds)
-        h->write.timeout_ns =
+        w->base.write.timeout_ns =
             t->deadline_ns > repli_now(repl) ? t->deadline_ns - repli_now(repl) : 1;
-    h->write.has_twin = at_level && t->is_being_written;
+    w->base.write.has_twin = at_level && t->is_being_written;
     t->busy++;
-    t->is_being_written = repli_write_start_committed(repl, &h->write, must_sync ? &h->sync : NULL);
+    t->is_being_written = at_level
+                              ? repli_level_write_start(repl, &w->base, must_sync)
+                              : repli_write_start_committed(repl, &w->base.write, &w->base.sync);
     return BASE_OK;
 }
 
