@@ -96,6 +96,7 @@ libreplication_la_SOURCES = \
 	replication/metadata/schema_agreement.c \
 	replication/metadata/topology.c \
 	replication/paxos/acceptor.c \
+	replication/paxos/acceptor_private.h \
 	replication/paxos/catch_up.c \
 	replication/paxos/codec.c \
 	replication/paxos/commit.c \
@@ -109,8 +110,10 @@ libreplication_la_SOURCES = \
 	replication/paxos/paxos_private.h \
 	replication/paxos/proposer.c \
 	replication/paxos/probe.c \
+	replication/paxos/promise.c \
 	replication/paxos/prune.c \
 	replication/paxos/recovery.c \
+	replication/paxos/request.c \
 	replication/paxos/resolution.c \
 	replication/paxos/round.c \
 	replication/paxos/rows.c \

@@ -5,8 +5,8 @@
  * on disk until it learns that a majority has written it. The mutation reaches the table through a
  * plain write that follows (proposer.c), or through a hint or a repair.
  *
- * The file is not split, because PREPARE, ACCEPT and the leases change the same instance, and the
- * invariants can be checked only across all three.
+ * This file decides on each request and changes the instance. request.c decodes the requests and
+ * sends the responses, and promise.c reads the rows that a promise returns.
  *
  * Invariants:
  *  1. No ballot lower than a promised one is accepted. Promises are held in memory, in the
@@ -36,22 +36,11 @@
 #include <stdlib.h>
 
 #include "model/database/messages.h"
-#include "model/page/command.h"
-#include "model/page/page.h"
-#include "model/row/condition.h"
-#include "model/row/mutation.h"
-#include "model/row/overwrite/overwrite.h"
-#include "model/type/key.h"
-#include "replication/core/delta.h"
-#include "replication/core/reservations.h"
 #include "replication/core/space.h"
-#include "replication/core/sync.h"
 #include "replication/gossip/rollback.h"
-#include "replication/lwt/evaluate.h"
-#include "replication/paxos/paxos_private.h"
+#include "replication/paxos/acceptor_private.h"
 #include "replication/paxos/standing.h"
 #include "replication/replication.h"
-#include "replication/write/write.h"
 #include "ring/members.h"
 
 /* Promises are not written to disk one by one. The acceptor stores an upper limit for them, the
@@ -61,313 +50,8 @@
  * the future. */
 #define RESERVE_US UINT64_C(10000000)
 #define RESERVE_STEP_US UINT64_C(500000)
-/* A ballot is only compared with other ballots, so one that was picked under a clock that was ahead
- * is valid, and all later ones follow it. This limit leaves room for them. */
-#define BALLOT_MAX (INT64_MAX / 2)
-#define REQUEST_OVERHEAD_BYTES 1024u
-
-/* A PREPARE or ACCEPT that this acceptor is processing. A "deep" PREPARE also asks for the last
- * done ballot on disk, that is, the last ballot whose value a majority has written. A "summary"
- * describes the existing data that the proposer's mutation would overwrite. */
-struct repli_paxos_request {
-    struct repl_store_op store_op;
-    struct repli_sync sync;
-    struct repli_paxos_request *next;
-    STAILQ_ENTRY(repli_paxos_request) accept_link; /* in the instance's `waiting_accepts` */
-    struct repli_instance *instance;               /* stays allocated during the request */
-    struct repl_inbound *in;                       /* a peer's request; a local one uses `vote` */
-    struct repli_vote *vote; /* receives a local request's response; NULL once cancelled */
-    struct base_shared *shared;
-    enum repl_verb verb; /* all but PREPARE have the body of an ACCEPT */
-    struct base_slice body;
-    /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
-    uint64_t ballot, previous_ballot, epoch;
-    size_t admitted_bytes; /* bytes charged by repli_admit() */
-    /* `accept` distinguishes ACCEPT from PREPARE. The next five mirror the flags
-     * REPLI_PREPARE_DEEP, REPLI_PREPARE_WAITS, REPLI_PREPARE_READS, REPLI_PREPARE_CONFIRM and
-     * REPLI_PREPARE_OWN_TRANSACTION. `reading_done_ballot` is set once the reads have advanced to
-     * the last done ballot. */
-    bool accept, deep, waits, has_reads, is_confirmation, is_own_transaction, reading_done_ballot;
-    /* The arguments of REPLI_PREPARE_LEASE, or 0, and REPLI_PREPARE_INSISTS. */
-    uint64_t lease_ns;
-    enum repli_rank rank;
-    bool insists;
-    /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
-    struct base_slice read_spec, mutation;
-    struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */
-    size_t page_count;                 /* the reads of `read_spec` that have completed */
-    uint64_t undecided_repairs;        /* repl->undecided_repairs before the first of them */
-    bool needs_summary, reading_summary;
-    struct model_mutation footprint; /* `mutation`, decoded */
-    struct model_schema *schema;     /* holds `table` while a summary is needed */
-    const struct model_table *table;
-    int64_t since_us;         /* the summary covers data from this timestamp on */
-    struct repli_value value; /* ACCEPT only, as is `value_bytes` */
-    struct base_slice value_bytes;
-    bool is_written;      /* the store has applied the value while the request was waiting */
-    uint64_t accepted_ns; /* when the store began to write the value */
-    struct model_read cmd;
-    int64_t gc_before_s;
-    uint64_t stored_done_ballot;  /* the last done ballot on disk */
-    struct repli_promise promise; /* the response being built */
-    /* The rows for the response, and the mutation that stores an accepted value. */
-    struct base_buf page, group;
-    struct base_arena arena;
-};
-
-/* Requests and responses. */
-
-static void request_free(struct repl *repl, struct repli_paxos_request *request)
-{
-    struct repli_instance *i = request->instance;
-
-    if (request->vote)
-        request->vote->own = NULL;
-    if (request->admitted_bytes)
-        repli_release_admission(repl, request->admitted_bytes);
-
-    base_shared_release(request->shared);
-    model_schema_release(request->schema);
-    base_buf_fini(&request->page);
-    base_buf_fini(&request->group);
-    base_arena_fini(&request->arena);
-    free(request);
-
-    if (!i)
-        return;
-    BASE_ASSERT(i->busy > 0);
-    i->busy--;
-    if (!repl->closing)
-        repli_instance_free_if_idle(repl, i);
-}
-
-/* Frees the request without a response. */
-static void drop_request(struct repl *repl, struct repli_paxos_request *request)
-{
-    if (request->in)
-        repli_drop(repl, request->in);
-    request_free(repl, request);
-}
-
-/* Sends `body`, or the error `rc` with `text`, to the peer or the local caller. Frees the
- * request. */
-static void send_response(struct repl *repl, struct repli_paxos_request *request, int rc,
-                          struct base_slice body, const char *text)
-{
-    struct repli_vote *vote = request->vote;
-    if (request->in && repli_is_expired(repl, request->in)) {
-        repli_drop_expired(repl, request->in);
-    } else if (request->in) {
-        repli_respond(repl, request->in, rc, body, text);
-    } else if (vote) {
-        request->vote = NULL;
-        vote->own = NULL;
-        repli_vote_record(repl, vote, rc, body);
-    }
-    request_free(repl, request);
-}
-
-static void fail_request(struct repl *repl, struct repli_paxos_request *request, int rc,
-                         const char *text)
-{
-    send_response(repl, request, rc, (struct base_slice){0}, text);
-}
-
-static void send_promise(struct repl *repl, struct repli_paxos_request *request)
-{
-    struct base_buf body;
-    base_buf_init(&body, SIZE_MAX / 2);
-    int rc = repli_promise_put(&body, &request->promise);
-    base_buf_fini(&request->page); /* sending makes further copies */
-    send_response(repl, request, rc, base_buf_view(&body), base_err_describe(rc));
-    base_buf_fini(&body);
-}
-
-static void reject_ballot(struct repl *repl, struct repli_paxos_request *request, uint64_t promised)
-{
-    request->promise = (struct repli_promise){.ballot = promised};
-    send_promise(repl, request);
-}
 
 /* PREPARE. */
-
-/* Consumes the result of a store read: the last done ballot, the summary, or a page of rows for the
- * response. The store may call it on a worker thread, so it uses only the request's memory. */
-static int consume(struct repl_store_op *op, struct model_source *source, struct base_err *err)
-{
-    struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
-    /* Only a scan is limited. Rows that are named by their keys are read whatever their size. */
-    const struct model_page_limits limits = {
-        UINT64_MAX, UINT64_MAX,
-        model_command_names_rows(op->cmd) ? UINT64_MAX : REPLI_PAXOS_READ_BYTES_MAX, true};
-    struct model_page_end end;
-    struct base_buf page;
-    struct model_overwrite_watch watch; /* a tombstone that the page omits still hides writes */
-
-    if (request->reading_done_ballot)
-        return repli_paxos_get_done_ballot(source, request->cmd.now_s, &request->stored_done_ballot,
-                                           err);
-    if (request->reading_summary)
-        return model_overwrite_summarize(request->table, &request->footprint, source,
-                                         request->since_us, &request->arena,
-                                         &request->promise.summary, err);
-
-    model_overwrite_watch(&watch, source);
-    base_buf_init(&page, REPLI_BODY_SIZE_MAX);
-    int rc = model_page_write_needed(&watch.source, &request->cmd, request->gc_before_s, &limits,
-                                     &page, err);
-    if (rc == BASE_OK && (!model_page_check(base_buf_view(&page), false, &end) || end.more))
-        rc = base_err_set(err, BASE_E_LIMIT, REPLI_PAXOS_READ_TOO_LARGE);
-    if (rc == BASE_OK && request->has_reads)
-        rc = base_buf_put_bytes(&request->page, base_buf_view(&page));
-
-    request->page_count++;
-    if (watch.stats.ts_max > request->promise.newest_us)
-        request->promise.newest_us = watch.stats.ts_max;
-    if (request->has_reads)
-        base_buf_fini(&page);
-    else
-        request->page = page; /* conditions take only this one read */
-    return rc;
-}
-
-static void continue_request(struct repl_store_op *op);
-
-/* Submits the read in `cmd` to the store. */
-static enum repl_progress submit_read(struct repl *repl, struct repli_paxos_request *request)
-{
-    const struct model_mutation *m = &request->footprint;
-    repli_store_op_init(&request->store_op, REPL_STORE_READ, continue_request);
-    request->store_op.cmd = &request->cmd;
-    request->store_op.consume = consume;
-    request->store_op.is_short =
-        !(request->reading_summary && (m->range_count || !model_deletion_is_none(m->deletion)));
-    request->store_op.accepted_epoch = request->epoch;
-    request->store_op.salvage = request->reading_done_ballot && repl->is_abstaining;
-    request->store_op.timeout_ns = repl->config.write_timeout_ns;
-    request->store_op.deadline_ns = request->in ? request->in->deadline_ns : 0;
-    request->store_op.is_continuation = request->page.len > REPLI_RESERVATION_MIN;
-    return repli_store_submit(repl, &request->store_op);
-}
-
-/* Builds the read for the summary, for the next read command, or for the rows that the conditions
- * and the mutation refer to. */
-static int build_rows_read(struct repl *repl, struct repli_paxos_request *request,
-                           struct base_err *err)
-{
-    const struct repli_instance *i = request->instance;
-    const struct model_table *table = model_schema_table_by_id(repl->schema, i->table_id);
-    struct model_command command = {.cmd = MODEL_READ_INIT};
-    struct base_slice bytes;
-    int rc = BASE_OK;
-
-    if (!table) /* dropped while the request waited */
-        return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-
-    if (request->reading_summary) {
-        rc = model_overwrite_find_slices(&request->footprint, 1, &request->arena,
-                                         &command.cmd.slices);
-    } else if (request->has_reads) {
-        rc = base_get_bytes(&request->read_spec_left, &bytes)
-                 ? model_command_decode(bytes, &request->arena, &command, err)
-                 : BASE_E_CORRUPT;
-    } else {
-        request->read_spec_left = base_reader((struct base_slice){0});
-        rc = model_conditions_compute_slices(&request->arena, request->read_spec, request->mutation,
-                                             &command.cmd.slices, err);
-    }
-
-    request->cmd = command.cmd;
-    request->cmd.reversed = false;
-    request->cmd.table_id = i->table_id;
-    request->cmd.pkey = repli_instance_pkey(i);
-    request->cmd.epoch = repl_epoch(repl);
-    request->cmd.now_s = repli_now_s(repl);
-    request->gc_before_s = repli_gc_before(repl, table, request->cmd.now_s);
-    return rc;
-}
-
-/* Builds the next read of a PREPARE: the rows, then the summary, then the last done ballot. Sets
- * *any to false if none is left. */
-static int build_next_read(struct repl *repl, struct repli_paxos_request *request, bool *any,
-                           struct base_err *err)
-{
-    *any = true;
-    if (base_reader_left(&request->read_spec_left) > 0)
-        return build_rows_read(repl, request, err);
-
-    /* A summary needs a read of its own. For a lightweight transaction, the page just read already
-     * covers the rows that the mutation writes, so that read is skipped if the page's highest
-     * timestamp rules out a conflict. */
-    int64_t since_us;
-    request->reading_summary =
-        request->needs_summary && request->promise.agreed &&
-        (request->has_reads || repli_lwt_may_conflict(request->table, &request->footprint,
-                                                      request->promise.newest_us, &since_us));
-    request->needs_summary = false;
-    if (request->reading_summary)
-        return build_rows_read(repl, request, err);
-
-    *any = request->deep && !request->reading_done_ballot;
-    request->reading_done_ballot = true;
-    return *any ? repli_paxos_build_done_read(&request->arena, &request->instance->table_id,
-                                              repli_instance_pkey(request->instance),
-                                              repli_now_s(repl), &request->cmd)
-                : BASE_OK;
-}
-
-static void send_durable_promise(struct repl *repl, struct repli_sync *sync, int rc)
-{
-    struct repli_paxos_request *request = BASE_CONTAINER(sync, struct repli_paxos_request, sync);
-
-    if (repl->closing) /* a response would let a local proposal continue */
-        drop_request(repl, request);
-    else if (rc == BASE_OK)
-        send_promise(repl, request);
-    else
-        fail_request(repl, request, rc, "cannot sync the commit log");
-}
-
-/* Performs the remaining reads of a PREPARE and sends the response. */
-static void continue_prepare(struct repl *repl, struct repli_paxos_request *request)
-{
-    struct base_err err = {0};
-    bool any = true;
-    int rc = BASE_OK;
-    while (rc == BASE_OK && any) {
-        rc = build_next_read(repl, request, &any, &err);
-        if (rc != BASE_OK || !any)
-            break;
-        if (submit_read(repl, request) == REPL_PENDING)
-            return;
-        rc = request->store_op.rc;
-        err = request->store_op.err;
-    }
-    if (rc != BASE_OK) {
-        fail_request(repl, request, rc, err.text);
-        return;
-    }
-
-    /* A later ballot may have written the partition between two of the reads, or a repair may have
-     * copied a part of its value before one. */
-    const bool overlaps_repair = request->undecided_repairs != repl->undecided_repairs;
-    if (request->page_count > (overlaps_repair ? 0u : 1u) &&
-        request->instance->promised != request->ballot) {
-        reject_ballot(repl, request, request->instance->promised);
-        return;
-    }
-
-    request->promise.page = base_buf_view(&request->page);
-    request->promise.has_pages = request->has_reads;
-    if (request->promise.done < request->stored_done_ballot)
-        request->promise.done = request->stored_done_ballot;
-
-    if (request->promise.accepted && request->promise.written &&
-        request->instance->synced != request->promise.accepted) /* invariant 7 */
-        repli_sync_local(repl, &request->sync, send_durable_promise);
-    else
-        send_promise(repl, request);
-}
 
 /* Remembers a promise to a resolver, or tells a transaction's own coordinator about such promises
  * (is_resolution_conclusive() in resolution.c). */
@@ -390,8 +74,6 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     struct repli_instance *i = request->instance;
     int rc = BASE_OK;
 
-    request->read_spec_left = base_reader(request->read_spec);
-    request->undecided_repairs = repl->undecided_repairs;
     if (without_promise) {
         BASE_ASSERT(!i->is_in_undecided_list); /* invariant 6 */
         request->promise = (struct repli_promise){
@@ -423,9 +105,9 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     request->promise.is_partial |= repli_rollback_is_suspected(repl);
 
     if (rc == BASE_OK)
-        continue_prepare(repl, request);
+        repli_request_read_rows(repl, request);
     else
-        fail_request(repl, request, rc, "out of memory");
+        repli_request_fail(repl, request, rc, "out of memory");
 }
 
 static bool is_abandoned(const struct repli_instance *i, uint64_t ballot)
@@ -448,7 +130,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
     struct repli_paxos_request *request = *at;
     if (request) {
         *at = request->next;
-        reject_ballot(repl, request, i->promised);
+        repli_request_reject(repl, request, i->promised);
     } else if (i->promised < ballot) {
         i->abandoned_ballots[i->abandoned_count++ % BASE_COUNT(i->abandoned_ballots)] = ballot;
         i->done_until_ns = repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS);
@@ -493,7 +175,8 @@ static void finish_reservation(struct repl_store_op *op)
         if (rc == BASE_OK && !repl->closing)
             try_promise(repl, waiting_prepares);
         else
-            fail_request(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc, op->err.text);
+            repli_request_fail(repl, waiting_prepares, rc == BASE_OK ? BASE_E_CLOSED : rc,
+                               op->err.text);
     }
 
     base_buf_fini(&r->group);
@@ -623,16 +306,16 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     }
 
     if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
-        fail_request(repl, request, BASE_E_TIMEOUT, "");       /* expired or cancelled */
+        repli_request_fail(repl, request, BASE_E_TIMEOUT, ""); /* expired or cancelled */
     } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */
-        fail_request(repl, request, BASE_E_STALE,
-                     "range ownership changed after the request was planned");
+        repli_request_fail(repl, request, BASE_E_STALE,
+                           "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot || is_abandoned(i, request->ballot)) {
-        reject_ballot(repl, request, promised_ballot);
+        repli_request_reject(repl, request, promised_ballot);
     } else if (is_outranked(repl, i, request)) {
         request->promise =
             (struct repli_promise){.rows_only = true, .has_pages = true, .ballot = i->promised};
-        send_promise(repl, request);
+        repli_request_respond(repl, request);
     } else if (is_blocked_by_undecided(repl, i, request) ||
                (is_lease_taken(repl, i, request) && waits_for_lease(repl, i, request))) {
         wait_for_lease(i, request);
@@ -794,7 +477,26 @@ static void handle_release(struct repl *repl, struct repli_paxos_request *reques
     if (i->kept_ballot <= request->ballot)
         i->kept_until_ns = 0;
     repli_instance_grant_next_lease(repl, i, false);
-    reject_ballot(repl, request, 0);
+    repli_request_reject(repl, request, 0);
+}
+
+/* Responds to an ACCEPT whose value the store has synced, or has failed to. */
+static void on_value_stored(struct repl_store_op *op)
+{
+    struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
+    struct repl *repl = op->repl;
+    if (op->rc != BASE_OK) {
+        repli_request_fail(repl, request, op->rc, op->err.text);
+        return;
+    }
+
+    repli_paxos_record_accept_latency(repl, repli_now(repl) - request->accepted_ns);
+    repli_rollback_note_vote(repl);
+    if (request->verb == REPL_VERB_PAXOS_CHAIN) {
+        request->instance->chained = request->ballot;
+        repl->paxos->on_chained(repl);
+    }
+    repli_request_respond(repl, request);
 }
 
 /* Handles an ACCEPT: rejects a superseded ballot, or stores the value and responds once it is
@@ -809,32 +511,33 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
      * written the value. The ACCEPT is acknowledged but not stored: storing it would make reads
      * wait for a round that has ended. */
     if (request->ballot == i->done && !is_standing) {
-        send_promise(repl, request);
+        repli_request_respond(repl, request);
         return;
     }
 
     if (request->ballot < i->promised || request->ballot <= repl->paxos->floor ||
         (is_standing && request->ballot <= i->done)) {
-        reject_ballot(repl, request,
-                      i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor);
+        repli_request_reject(repl, request,
+                             i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor);
         return;
     }
 
     /* A standing ballot needs no new PREPARE, and a forgotten promise may have superseded it. */
     if (is_standing && request->ballot != i->promised && repli_rollback_is_suspected(repl)) {
-        fail_request(repl, request, BASE_E_BUSY, "this node may have forgotten a later promise");
+        repli_request_fail(repl, request, BASE_E_BUSY,
+                           "this node may have forgotten a later promise");
         return;
     }
 
     const uint64_t next_ballot = request->ballot + REPLI_BALLOT_NODE_SLOTS;
     if (is_standing && next_ballot > repl->paxos->reserved) { /* invariant 2 */
         reserve_ballots(repl, next_ballot);
-        fail_request(repl, request, BASE_E_BUSY, "the ballot has not been reserved yet");
+        repli_request_fail(repl, request, BASE_E_BUSY, "the ballot has not been reserved yet");
         return;
     }
     if (request->verb == REPL_VERB_PAXOS_RENEW) {
         keep_ballot(repl, request, request->ballot);
-        send_promise(repl, request);
+        repli_request_respond(repl, request);
         return;
     }
 
@@ -852,7 +555,7 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     request->store_op.accepted_epoch = request->epoch;
     request->accepted_ns = repli_now(repl);
     repli_store_write(repl, &request->store_op, &request->group, 1, REPL_DURABLE_SYNCED,
-                      continue_request);
+                      on_value_stored);
 }
 
 static bool holds_mutation(const struct repli_instance *i, struct base_slice mutation)
@@ -877,8 +580,6 @@ uint64_t repli_instance_get_waiting_ballot(const struct repli_instance *i, bool 
     return first ? first->ballot : 0;
 }
 
-static int decode_request(struct repl *repl, struct repli_paxos_request *request,
-                          struct base_err *err);
 static void dispatch_request(struct repl *repl, struct repli_paxos_request *request);
 static void mark_written(struct repl *repl, struct repli_instance *i);
 
@@ -890,11 +591,11 @@ static void resume_accept(struct repl *repl, struct repli_paxos_request *request
     const uint64_t written_ballot = request->is_written ? request->ballot : 0;
     struct base_err err = {0};
 
-    const int rc = decode_request(repl, request, &err);
+    const int rc = repli_request_decode(repl, request, &err);
     if (rc == BASE_OK)
         dispatch_request(repl, request);
     else
-        fail_request(repl, request, rc, err.text);
+        repli_request_fail(repl, request, rc, err.text);
 
     if (i->is_in_undecided_list && i->accepted == written_ballot)
         mark_written(repl, i);
@@ -913,112 +614,15 @@ void repli_instance_resume_accepts(struct repl *repl, struct repli_instance *i, 
 
         STAILQ_REMOVE_HEAD(&i->waiting_accepts, accept_link);
         if (is_blocked)
-            fail_request(repl, request, BASE_E_BUSY, "cannot fetch the rows of the previous value");
+            repli_request_fail(repl, request, BASE_E_BUSY,
+                               "cannot fetch the rows of the previous value");
         else
             resume_accept(repl, request);
     }
     i->busy--;
 }
 
-/* Continues a request after its store operation has completed. */
-static void continue_request(struct repl_store_op *op)
-{
-    struct repli_paxos_request *request = BASE_CONTAINER(op, struct repli_paxos_request, store_op);
-    struct repl *repl = op->repl;
-    if (op->rc != BASE_OK) {
-        fail_request(repl, request, op->rc, op->err.text);
-    } else if (request->accept) {
-        repli_paxos_record_accept_latency(repl, repli_now(repl) - request->accepted_ns);
-        repli_rollback_note_vote(repl);
-        if (request->verb == REPL_VERB_PAXOS_CHAIN) {
-            request->instance->chained = request->ballot;
-            repl->paxos->on_chained(repl);
-        }
-        send_promise(repl, request);
-    } else {
-        continue_prepare(repl, request);
-    }
-}
-
-/* Entry points. */
-
-/* Decodes the rest of a PREPARE after the ballot. Returns false if it is malformed. */
-static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in)
-{
-    uint64_t since_us = 0, lease_ms = 0;
-    uint8_t flags, rank = REPLI_RANK_ORDINARY;
-    if (!base_get_u64le(in, &request->previous_ballot) || !base_get_u8(in, &flags) ||
-        (flags & REPLI_PREPARE_SUMMARY && !base_get_u64le(in, &since_us)) ||
-        (flags & REPLI_PREPARE_LEASE &&
-         !(base_get_varint(in, &lease_ms) && base_get_u8(in, &rank))) ||
-        lease_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 || rank > REPLI_RANK_RESOLVER ||
-        !base_get_bytes(in, &request->read_spec))
-        return false;
-
-    request->lease_ns = lease_ms * 1000000;
-    request->rank = (enum repli_rank)rank;
-    request->insists = flags & REPLI_PREPARE_INSISTS;
-    request->since_us = (int64_t)since_us;
-    request->needs_summary = flags & REPLI_PREPARE_SUMMARY;
-    request->deep = flags & REPLI_PREPARE_DEEP;
-    request->waits = flags & REPLI_PREPARE_WAITS;
-    request->has_reads = flags & REPLI_PREPARE_READS;
-    request->is_confirmation = flags & REPLI_PREPARE_CONFIRM;
-    request->is_own_transaction = flags & REPLI_PREPARE_OWN_TRANSACTION;
-    request->mutation = base_slice(in->next, base_reader_left(in));
-    return model_mutation_decode(in, &request->footprint) && base_reader_left(in) == 0 &&
-           model_mutation_check(&request->footprint);
-}
-
-/* Decodes and validates request->body, which outlives the request, and attaches the instance
- * unless the request has it already. */
-static int decode_request(struct repl *repl, struct repli_paxos_request *request,
-                          struct base_err *err)
-{
-    struct base_reader in = base_reader(request->body);
-
-    const bool has_ballot = base_get_u64le(&in, &request->ballot);
-    request->value_bytes = base_slice(in.next, base_reader_left(&in));
-    if (!has_ballot || request->ballot == 0 || request->ballot > BALLOT_MAX ||
-        !(request->accept ? repli_value_get(request->value_bytes, &request->value)
-                          : decode_prepare(request, &in)))
-        return base_err_set(err, BASE_E_CORRUPT, "malformed message");
-
-    const struct base_uuid table_id =
-        request->accept ? request->value.table_id : request->footprint.table_id;
-    const struct base_slice pkey = request->accept ? request->value.pkey : request->footprint.pkey;
-    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
-    if (!table)
-        return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
-    const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
-
-    if (request->epoch < repl->ring->placement_epoch)
-        return base_err_set(err, BASE_E_STALE,
-                            "range ownership changed after the request was planned");
-    if (!request->accept && repli_check_purge_horizon(repl, request->epoch, err) != BASE_OK)
-        return BASE_E_STALE;
-    if (request->verb != REPL_VERB_PAXOS_ACCEPT && request->epoch < table->truncated_epoch)
-        return base_err_set(err, BASE_E_STALE,
-                            "the table was truncated after the request was planned");
-    if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
-        return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
-
-    if (request->read_spec.len && !request->has_reads)
-        BASE_TRY(model_conditions_check(request->read_spec, table, err));
-    if (request->needs_summary) {
-        request->schema = model_schema_acquire(repl->schema);
-        request->table = table;
-    }
-
-    if (request->instance)
-        return BASE_OK;
-    request->instance = repli_instance_find_or_create(repl, &table_id, pkey);
-    if (!request->instance)
-        return base_err_set(err, BASE_E_OVERLOADED,
-                            "too many conditional writes are in flight on this node");
-    request->instance->busy++;
-    return BASE_OK;
-}
+/* Dispatch. */
 
 /* Handles a PREPARE. Answers a confirmation at once. Otherwise it releases the proposer's previous
  * ballot and tries to promise the new one. */
@@ -1031,7 +635,7 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
             repl->paxos->floor < ballot && ballot <= repl->paxos->reserved)
             respond_with_rows(repl, request, false);
         else
-            reject_ballot(repl, request, i->promised);
+            repli_request_reject(repl, request, i->promised);
         return;
     }
 
@@ -1040,7 +644,7 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
                                                   .is_partial = repli_rollback_is_suspected(repl),
                                                   .ballot = i->promised,
                                                   .newest_us = MODEL_TS_NONE};
-        send_promise(repl, request);
+        repli_request_respond(repl, request);
         return;
     }
 
@@ -1072,7 +676,7 @@ static void dispatch_request(struct repl *repl, struct repli_paxos_request *requ
                                false, &err);
 
     if (rc != BASE_OK)
-        fail_request(repl, request, rc, err.text);
+        repli_request_fail(repl, request, rc, err.text);
     else if (request->verb == REPL_VERB_PAXOS_RELEASE)
         handle_release(repl, request);
     else if (request->accept)
@@ -1081,88 +685,15 @@ static void dispatch_request(struct repl *repl, struct repli_paxos_request *requ
         handle_prepare(repl, request);
 }
 
-/* Admits and decodes a request, and then dispatches or queues it. */
-static void start_request(struct repl *repl, struct repli_paxos_request *request)
+void repli_acceptor_handle_request(struct repl *repl, struct repli_paxos_request *request)
 {
-    struct base_err err = {0};
-    int rc = BASE_OK;
-
-    if (!repl->paxos->loaded || repl->is_too_old)
-        rc = base_err_set(&err, BASE_E_OVERLOADED, "this node is still starting");
-    else if (!repli_admit(repl, request->body.len + REQUEST_OVERHEAD_BYTES))
-        rc = base_err_set(&err, BASE_E_OVERLOADED, "too many requests are in flight on this node");
-    else
-        request->admitted_bytes = request->body.len + REQUEST_OVERHEAD_BYTES;
-
-    request->epoch = request->in ? request->in->message.epoch : repl_epoch(repl);
-    if (rc == BASE_OK)
-        rc = decode_request(repl, request, &err);
-
-    if (rc == BASE_OK && request->verb == REPL_VERB_PAXOS_CHAIN)
-        repli_delta_set_base(repl, request->value.table_id, REPLI_BASE_CHAIN, request->body, NULL);
-
     struct repli_instance *i = request->instance;
-    if (rc != BASE_OK) {
-        fail_request(repl, request, rc, err.text);
-    } else if (request->accept &&
-               (!STAILQ_EMPTY(&i->waiting_accepts) || would_forget_value(request))) {
+    if (request->accept && (!STAILQ_EMPTY(&i->waiting_accepts) || would_forget_value(request))) {
         STAILQ_INSERT_TAIL(&i->waiting_accepts, request, accept_link);
         repli_instance_resume_accepts(repl, i, 0, BASE_OK);
     } else {
         dispatch_request(repl, request);
     }
-}
-
-static struct repli_paxos_request *request_new(unsigned verb)
-{
-    struct repli_paxos_request *request = calloc(1, sizeof *request);
-    if (!request)
-        return NULL;
-    request->verb = verb;
-    request->accept = verb != REPL_VERB_PAXOS_PREPARE;
-    base_buf_init(&request->page, SIZE_MAX / 2);
-    base_buf_init(&request->group, SIZE_MAX);
-    base_arena_init(&request->arena);
-    return request;
-}
-
-void repli_paxos_handle_request(struct repl *repl, struct repl_inbound *in)
-{
-    struct repli_paxos_request *request = request_new(in->message.verb);
-    if (!request) {
-        repli_refuse(repl, in, BASE_E_NOMEM, "out of memory");
-        return;
-    }
-    request->in = in;
-    request->body = in->message.body;
-    start_request(repl, request);
-}
-
-void repli_paxos_submit_local(struct repl *repl, enum repl_verb verb, struct base_slice body,
-                              struct base_shared *shared, struct repli_vote *vote)
-{
-    struct repli_paxos_request *request = vote->own = request_new(verb);
-    if (!request) {
-        repli_vote_record(repl, vote, BASE_E_NOMEM, (struct base_slice){0});
-        return;
-    }
-    request->vote = vote;
-    request->body = body;
-    request->shared = base_shared_acquire(shared);
-    if (shared || base_arena_copy(&request->arena, body, &request->body) == BASE_OK)
-        start_request(repl, request);
-    else
-        fail_request(repl, request, BASE_E_NOMEM, "out of memory");
-}
-
-void repli_paxos_request_cancel(struct repli_paxos_request *request)
-{
-    if (!request)
-        return;
-
-    request->vote = NULL;
-    if (!request->accept)
-        atomic_store_explicit(&request->store_op.unwanted, true, memory_order_relaxed);
 }
 
 /* Lightweight transactions without Paxos (replication/lwt/single_replica.c). */
@@ -1294,11 +825,11 @@ void repli_paxos_free_instances(struct repl *repl)
         while (i->waiting_prepares) {
             struct repli_paxos_request *request = i->waiting_prepares;
             i->waiting_prepares = request->next;
-            drop_request(repl, request);
+            repli_request_drop(repl, request);
         }
         for (struct repli_paxos_request *request; (request = STAILQ_FIRST(&i->waiting_accepts));) {
             STAILQ_REMOVE_HEAD(&i->waiting_accepts, accept_link);
-            drop_request(repl, request);
+            repli_request_drop(repl, request);
         }
         BASE_ASSERT(!i->busy);
         /* This may free other instances, so `at` advances afterwards. */
