@@ -51,6 +51,21 @@
 #define RESERVE_US UINT64_C(10000000)
 #define RESERVE_STEP_US UINT64_C(500000)
 
+/* Returns the highest ballot that this acceptor has promised, or may have promised and forgotten. */
+static uint64_t get_promised(const struct repl *repl, const struct repli_instance *i)
+{
+    return i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor;
+}
+
+/* Rejects a ballot under invariant 1. */
+static void reject_as_too_low(struct repl *repl, struct repli_paxos_request *request)
+{
+    const uint64_t promised = get_promised(repl, request->instance);
+    repli_request_reject(repl, request, promised,
+                         promised == request->instance->promised ? "it is too low"
+                                                                 : "it is below the floor");
+}
+
 /* PREPARE. */
 
 /* Remembers a promise to a resolver, or tells a transaction's own coordinator about such promises
@@ -75,7 +90,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
     int rc = BASE_OK;
 
     if (without_promise) {
-        BASE_ASSERT(!i->is_in_undecided_list); /* invariant 6 */
+        BASE_ASSERT(i->state != REPLI_VALUE_UNDECIDED); /* invariant 6 */
         request->promise = (struct repli_promise){
             .rows_only = true, .ballot = i->promised, .newest_us = MODEL_TS_NONE};
     } else {
@@ -93,7 +108,8 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
         request->promise = (struct repli_promise){.agreed = true,
                                                   .done = i->done,
                                                   .accepted = i->accepted,
-                                                  .written = i->written,
+                                                  .written = i->state == REPLI_VALUE_WRITTEN ||
+                                                             i->state == REPLI_VALUE_PRUNED,
                                                   .newest_us = MODEL_TS_NONE};
         request->promise.is_partial =
             BASE_UNLIKELY(repl->is_abstaining) && !repli_paxos_may_vote(repl, i, false);
@@ -130,7 +146,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
     struct repli_paxos_request *request = *at;
     if (request) {
         *at = request->next;
-        repli_request_reject(repl, request, i->promised);
+        repli_request_reject(repl, request, i->promised, "its proposer has abandoned it");
     } else if (i->promised < ballot) {
         i->abandoned_ballots[i->abandoned_count++ % BASE_COUNT(i->abandoned_ballots)] = ballot;
         i->done_until_ns = repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS);
@@ -209,7 +225,7 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
  * transaction that is not yet complete in all its partitions. */
 static bool has_inconclusive_rows(const struct repli_instance *i)
 {
-    return i->accepted && (!i->written || repli_instance_is_part(i));
+    return i->state == REPLI_VALUE_UNDECIDED || repli_instance_is_part(i);
 }
 
 /* Returns whether PREPAREs must wait until the accepted value is written or its recovery starts.
@@ -226,21 +242,27 @@ static bool is_leased_to_resolver(const struct repl *repl, const struct repli_in
     return i->lease_until_ns > repli_now(repl) && i->lease_rank == REPLI_RANK_RESOLVER;
 }
 
-/* Returns whether this PREPARE must wait for a claim, a database's leader or an undecided value. A
- * deep PREPARE is sent to complete such a value, so it normally does not wait. It does wait for a
- * recent part of another coordinator's transaction, which is probably still running and would be
- * aborted. A coordinator that resolves its own transaction never waits: it may not learn whether
- * the transaction has committed once other nodes resolve it too. Every PREPARE waits behind an
- * ACCEPT, and while a starting node checks for a rollback. */
-static bool is_blocked_by_undecided(const struct repl *repl, const struct repli_instance *i,
-                                    const struct repli_paxos_request *request)
+/* Returns the reason why the PREPARE must wait even if the lease is free, or NULL if there is none.
+ *
+ * A deep PREPARE is sent to complete an accepted value, so it normally does not wait for one. It does
+ * wait for a recent part of another coordinator's transaction, which is probably still running and
+ * would be aborted. A coordinator that resolves its own transaction does not wait for that either: it
+ * may not learn whether the transaction has committed once other nodes resolve it too. */
+static const char *find_blocker(const struct repl *repl, const struct repli_instance *i,
+                                const struct repli_paxos_request *request)
 {
     const bool is_fresh = repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
                           i->accepted != request->previous_ballot && !request->is_own_transaction;
-    return i->is_claimed || !STAILQ_EMPTY(&i->waiting_accepts) ||
-           repli_rollback_is_checking(repl) ||
-           repli_instance_get_kept_until(repl, i) > repli_now(repl) ||
-           (is_undecided(repl, i) && (!request->deep || is_fresh));
+
+    if (i->is_claimed)
+        return "a write without Paxos is in progress";
+    if (!STAILQ_EMPTY(&i->waiting_accepts))
+        return "an ACCEPT is waiting";
+    if (repli_rollback_is_checking(repl))
+        return "this node is checking for a rollback";
+    if (repli_instance_get_kept_until(repl, i) > repli_now(repl))
+        return "a leader may hold a lease";
+    return is_undecided(repl, i) && (!request->deep || is_fresh) ? "a value is open" : NULL;
 }
 
 /* Returns whether a PREPARE waits if the lease is taken. Otherwise it takes the lease over, or
@@ -291,8 +313,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_paxos *subsystem = repl->paxos;
     struct repli_instance *i = request->instance;
-    const uint64_t promised_ballot =
-        i->promised > subsystem->floor ? i->promised : subsystem->floor;
+    const uint64_t promised_ballot = get_promised(repl, i);
 
     if (request->ballot > promised_ballot && (request->in || request->vote))
         repli_standing_interrupt(repl, i, REPLI_BY_PREPARE);
@@ -305,24 +326,29 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
         i->lease_until_ns += repli_paxos_scale(repl, i->lease_ns - REPLI_PAXOS_LEASE_NS);
     }
 
+    const char *blocker = find_blocker(repl, i, request);
     if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
         repli_request_fail(repl, request, BASE_E_TIMEOUT, ""); /* expired or cancelled */
     } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */
         repli_request_fail(repl, request, BASE_E_STALE,
                            "range ownership changed after the request was planned");
-    } else if (request->ballot <= promised_ballot || is_abandoned(i, request->ballot)) {
-        repli_request_reject(repl, request, promised_ballot);
+    } else if (request->ballot <= promised_ballot) {
+        reject_as_too_low(repl, request);
+    } else if (is_abandoned(i, request->ballot)) {
+        repli_request_reject(repl, request, promised_ballot, "its proposer has abandoned it");
     } else if (is_outranked(repl, i, request)) {
         request->promise =
             (struct repli_promise){.rows_only = true, .has_pages = true, .ballot = i->promised};
-        repli_request_respond(repl, request);
-    } else if (is_blocked_by_undecided(repl, i, request) ||
-               (is_lease_taken(repl, i, request) && waits_for_lease(repl, i, request))) {
+        repli_request_respond(repl, request, "waiting could deadlock");
+    } else if (blocker || (is_lease_taken(repl, i, request) && waits_for_lease(repl, i, request))) {
+        repli_request_set_phase(repl, request, REQUEST_AWAITS_LEASE,
+                                blocker ? blocker : "another proposer has the lease");
         wait_for_lease(i, request);
         repli_instance_arm_timer(repl, i);
     } else if (!request->deep && is_lease_taken(repl, i, request) && request->read_spec.len) {
         respond_with_rows(repl, request, true);
     } else if (request->ballot > subsystem->reserved) {
+        repli_request_set_phase(repl, request, REQUEST_AWAITS_RESERVATION, "the ballot is new");
         *subsystem->awaiting_reservation_end = request;
         subsystem->awaiting_reservation_end = &request->next;
         reserve_ballots(repl, request->ballot);
@@ -352,7 +378,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
 
     while (*at && left > 0 && i->lease_until_ns <= repli_now(repl)) {
         struct repli_paxos_request *request = *at;
-        if (is_blocked_by_undecided(repl, i, request)) {
+        if (find_blocker(repl, i, request)) {
             at = &request->next;
             continue;
         }
@@ -477,7 +503,7 @@ static void handle_release(struct repl *repl, struct repli_paxos_request *reques
     if (i->kept_ballot <= request->ballot)
         i->kept_until_ns = 0;
     repli_instance_grant_next_lease(repl, i, false);
-    repli_request_reject(repl, request, 0);
+    repli_request_reject(repl, request, 0, "a release gets no vote");
 }
 
 /* Responds to an ACCEPT whose value the store has synced, or has failed to. */
@@ -496,7 +522,7 @@ static void on_value_stored(struct repl_store_op *op)
         request->instance->chained = request->ballot;
         repl->paxos->on_chained(repl);
     }
-    repli_request_respond(repl, request);
+    repli_request_respond(repl, request, "the value is stored");
 }
 
 /* Handles an ACCEPT: rejects a superseded ballot, or stores the value and responds once it is
@@ -511,14 +537,13 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
      * written the value. The ACCEPT is acknowledged but not stored: storing it would make reads
      * wait for a round that has ended. */
     if (request->ballot == i->done && !is_standing) {
-        repli_request_respond(repl, request);
+        repli_request_respond(repl, request, "the round is done already");
         return;
     }
 
     if (request->ballot < i->promised || request->ballot <= repl->paxos->floor ||
         (is_standing && request->ballot <= i->done)) {
-        repli_request_reject(repl, request,
-                             i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor);
+        reject_as_too_low(repl, request);
         return;
     }
 
@@ -537,10 +562,11 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     }
     if (request->verb == REPL_VERB_PAXOS_RENEW) {
         keep_ballot(repl, request, request->ballot);
-        repli_request_respond(repl, request);
+        repli_request_respond(repl, request, "the standing ballot is renewed");
         return;
     }
 
+    repli_request_set_phase(repl, request, REQUEST_STORES, "no higher ballot was promised");
     int rc = repli_paxos_put_accepted(&request->group, &i->table_id, repli_instance_pkey(i),
                                       request->ballot, request->value_bytes);
     if (rc == BASE_OK && !repli_instance_accept(repl, i, request->ballot, request->shared,
@@ -569,7 +595,7 @@ static bool would_forget_value(const struct repli_paxos_request *request)
 {
     const struct repli_instance *i = request->instance;
     return (request->verb == REPL_VERB_PAXOS_ACCEPT || request->verb == REPL_VERB_PAXOS_CHAIN) &&
-           i->is_in_undecided_list && request->ballot >= i->promised &&
+           i->state == REPLI_VALUE_UNDECIDED && request->ballot >= i->promised &&
            !holds_mutation(i, request->value.mutation);
 }
 
@@ -597,7 +623,7 @@ static void resume_accept(struct repl *repl, struct repli_paxos_request *request
     else
         repli_request_fail(repl, request, rc, err.text);
 
-    if (i->is_in_undecided_list && i->accepted == written_ballot)
+    if (i->state == REPLI_VALUE_UNDECIDED && i->accepted == written_ballot)
         mark_written(repl, i);
 }
 
@@ -635,7 +661,7 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
             repl->paxos->floor < ballot && ballot <= repl->paxos->reserved)
             respond_with_rows(repl, request, false);
         else
-            repli_request_reject(repl, request, i->promised);
+            repli_request_reject(repl, request, i->promised, "the promise cannot be renewed");
         return;
     }
 
@@ -644,7 +670,7 @@ static void handle_prepare(struct repl *repl, struct repli_paxos_request *reques
                                                   .is_partial = repli_rollback_is_suspected(repl),
                                                   .ballot = i->promised,
                                                   .newest_us = MODEL_TS_NONE};
-        repli_request_respond(repl, request);
+        repli_request_respond(repl, request, "it asks whether the promise stands");
         return;
     }
 
@@ -689,6 +715,8 @@ void repli_acceptor_handle_request(struct repl *repl, struct repli_paxos_request
 {
     struct repli_instance *i = request->instance;
     if (request->accept && (!STAILQ_EMPTY(&i->waiting_accepts) || would_forget_value(request))) {
+        repli_request_set_phase(repl, request, REQUEST_AWAITS_CATCH_UP,
+                                "an earlier value is not written");
         STAILQ_INSERT_TAIL(&i->waiting_accepts, request, accept_link);
         repli_instance_resume_accepts(repl, i, 0, BASE_OK);
     } else {
@@ -770,8 +798,8 @@ bool repli_paxos_has_accepted(struct repl *repl, const struct model_mutation *m,
 /* Records that the store has applied the accepted value, and resumes the reads that wait for it. */
 static void mark_written(struct repl *repl, struct repli_instance *i)
 {
-    BASE_ASSERT(i->accepted && !i->written);
-    i->written = true;
+    BASE_ASSERT(i->state == REPLI_VALUE_UNDECIDED);
+    repli_instance_set_state(repl, i, REPLI_VALUE_WRITTEN);
     i->lease_until_ns = 0;
 
     /* DONE is expected soon, so postpone recovery. */
@@ -784,7 +812,8 @@ static void mark_written(struct repl *repl, struct repli_instance *i)
     i->busy++;
     if (i->is_in_series)
         start_early_sync(repl, i);
-    repli_instance_mark_decided(repl, i);
+    BASE_ASSERT(i->state != REPLI_VALUE_UNDECIDED); /* invariant 6 */
+    repli_paxos_resume_reads(repl, &i->reads);
     i->busy--;
 }
 
@@ -810,7 +839,7 @@ void repli_paxos_on_written(struct repl *repl, struct base_slice group)
         const bool is_accepted = holds_mutation(i, mutation);
         if (i->standing && !is_accepted)
             repli_standing_note_write(repl, i, &m);
-        if (is_accepted && !i->written) {
+        if (is_accepted && i->state == REPLI_VALUE_UNDECIDED) {
             mark_written(repl, i);
             repli_instance_grant_next_lease(repl, i, true);
         }

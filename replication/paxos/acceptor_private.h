@@ -7,10 +7,27 @@
 #include "model/row/mutation.h"
 #include "replication/paxos/paxos_private.h"
 
-/* A PREPARE or ACCEPT that this acceptor is processing. A "deep" PREPARE also asks for the last
- * done ballot on disk, that is, the last ballot whose value a majority has written. A "summary"
- * describes the existing data that the proposer's mutation would overwrite. */
+/* What a request is waiting for. It passes through the phases of its kind in this order, and
+ * may skip any or end in any. Only the first two waits of a PREPARE may recur, in either order. */
+enum repli_request_phase {
+    REQUEST_NEW,
+    REQUEST_AWAITS_LEASE,       /* a PREPARE in repli_instance.waiting_prepares */
+    REQUEST_AWAITS_RESERVATION, /* a PREPARE in repli_paxos.awaiting_reservation */
+    REQUEST_READS_ROWS,         /* a PREPARE that has been decided reads the requested rows, */
+    REQUEST_READS_SUMMARY,      /* then the data that its mutation would overwrite, */
+    REQUEST_READS_DONE,         /* then the last done ballot on disk, */
+    REQUEST_SYNCS,              /* and syncs the write of the accepted value (invariant 7) */
+    REQUEST_AWAITS_CATCH_UP,    /* an ACCEPT in repli_instance.waiting_accepts */
+    REQUEST_STORES,             /* an ACCEPT whose value is being written and synced */
+};
+
+/* A PREPARE or ACCEPT that this acceptor is processing. A "summary" describes the existing data that
+ * the proposer's mutation would overwrite.
+ *
+ * While a read is pending, a worker thread of the store may run consume() in promise.c on the
+ * request. The event loop then changes only `vote` and the atomic `store_op.unwanted`. */
 struct repli_paxos_request {
+    enum repli_request_phase phase;
     struct repl_store_op store_op;
     struct repli_sync sync;
     struct repli_paxos_request *next;
@@ -21,14 +38,14 @@ struct repli_paxos_request {
     struct base_shared *shared;
     enum repl_verb verb; /* all but PREPARE have the body of an ACCEPT */
     struct base_slice body;
+    struct base_uuid table_id; /* zeros until `body` is decoded, as is `token` */
+    int64_t token;
     /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
     uint64_t ballot, previous_ballot, epoch;
     size_t admitted_bytes; /* bytes charged by repli_admit() */
-    /* `accept` distinguishes ACCEPT from PREPARE. The next five mirror the flags
-     * REPLI_PREPARE_DEEP, REPLI_PREPARE_WAITS, REPLI_PREPARE_READS, REPLI_PREPARE_CONFIRM and
-     * REPLI_PREPARE_OWN_TRANSACTION. `reading_done_ballot` is set once the reads have advanced to
-     * the last done ballot. */
-    bool accept, deep, waits, has_reads, is_confirmation, is_own_transaction, reading_done_ballot;
+    bool accept;           /* the verb is not PREPARE */
+    /* These mirror REPLI_PREPARE_DEEP, _WAITS, _READS, _CONFIRM and _OWN_TRANSACTION. */
+    bool deep, waits, has_reads, is_confirmation, is_own_transaction;
     /* The arguments of REPLI_PREPARE_LEASE, or 0, and REPLI_PREPARE_INSISTS. */
     uint64_t lease_ns;
     enum repli_rank rank;
@@ -38,9 +55,9 @@ struct repli_paxos_request {
     struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */
     size_t page_count;                 /* the reads of `read_spec` that have completed */
     uint64_t undecided_repairs;        /* repl->undecided_repairs before the first of them */
-    bool needs_summary, reading_summary;
-    struct model_mutation footprint; /* `mutation`, decoded */
-    struct model_schema *schema;     /* holds `table` while a summary is needed */
+    bool needs_summary;                /* REPLI_PREPARE_SUMMARY */
+    struct model_mutation footprint;   /* `mutation`, decoded */
+    struct model_schema *schema;       /* holds `table` while a summary is needed */
     const struct model_table *table;
     int64_t since_us;         /* the summary covers data from this timestamp on */
     struct repli_value value; /* ACCEPT only, as is `value_bytes` */
@@ -56,6 +73,9 @@ struct repli_paxos_request {
     struct base_arena arena;
 };
 
+/* Enters `phase`, and logs that with the reason. Never frees the request. */
+void repli_request_set_phase(struct repl *repl, struct repli_paxos_request *request,
+                             enum repli_request_phase phase, const char *reason);
 /* Decodes and validates request->body, and attaches the instance unless the request has it already.
  * Returns CORRUPT for a malformed body, NOTFOUND if the table is gone, STALE if the request was
  * planned in an outdated epoch, OVERLOADED if no instance can be created, or the errors of
@@ -67,13 +87,14 @@ void repli_acceptor_handle_request(struct repl *repl, struct repli_paxos_request
 /* Adds the requested rows to request->promise, and sends it (promise.c). */
 void repli_request_read_rows(struct repl *repl, struct repli_paxos_request *request);
 
-/* Each of these ends the request and frees it. */
+/* Each of these ends the request and frees it. A `reason` is only logged. */
 
 /* Sends request->promise. */
-void repli_request_respond(struct repl *repl, struct repli_paxos_request *request);
+void repli_request_respond(struct repl *repl, struct repli_paxos_request *request,
+                           const char *reason);
 /* Rejects the ballot, and reports `promised` as the one that the proposer must exceed. */
-void repli_request_reject(struct repl *repl, struct repli_paxos_request *request,
-                          uint64_t promised);
+void repli_request_reject(struct repl *repl, struct repli_paxos_request *request, uint64_t promised,
+                          const char *reason);
 /* Sends the error `rc` with its text. */
 void repli_request_fail(struct repl *repl, struct repli_paxos_request *request, int rc,
                         const char *text);

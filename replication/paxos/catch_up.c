@@ -11,7 +11,6 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
-#include "base/log.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
 #include "model/type/key.h"
@@ -23,8 +22,17 @@
 /* The value's own write is usually about to complete, which makes the read unnecessary. */
 #define DELAY_NS UINT64_C(5000000)
 
+/* The phases follow each other in this order, and a catch-up may end in any of them. In the last
+ * two, it writes each page before it reads the next. */
+enum phase {
+    PHASE_DELAYED,            /* it waits for DELAY_NS */
+    PHASE_FETCHING_ROWS,      /* it reads the rows that the value changes */
+    PHASE_FETCHING_PARTITION, /* it reads the whole partition; see write_page() */
+};
+
 struct repli_catch_up {
     struct repl *repl;
+    enum phase phase;
     struct repli_instance *instance; /* is not freed while it has a catch-up */
     struct repli_timer timer;        /* starts the read of each page */
 
@@ -35,7 +43,6 @@ struct repli_catch_up {
     struct model_schema *schema; /* holds the table of `read` */
     struct base_arena arena;
     struct model_read cmd;
-    bool is_whole; /* `cmd` reads the whole partition */
     struct repl_read read;
     struct repl_store_op write;
     struct base_buf group;
@@ -65,6 +72,8 @@ static void finish_catch_up(struct repli_catch_up *c, int rc)
     struct repli_instance *i = c->instance;
     const bool is_same_value = i->accepted == c->accepted;
     const uint64_t waiting = is_same_value ? c->waiting : 0, done = is_same_value ? c->done : 0;
+    REPLI_PAXOS_TRACE(repl, i->table_id, model_token_get(i->pkey), c->accepted, "catch-up ends: %s",
+                      base_err_describe(rc));
     repli_instance_stop_catch_up(repl, i);
     if (repl->closing)
         return;
@@ -112,8 +121,8 @@ static void write_page(struct repl_read *read)
 
     /* The rows may be a part of a later write. A table without read repair promises that no replica
      * keeps such a part, so the whole partition is copied. */
-    if (count && !c->is_whole && !repli_has_read_repair(read->table)) {
-        c->is_whole = true;
+    if (count && c->phase == PHASE_FETCHING_ROWS && !repli_has_read_repair(read->table)) {
+        c->phase = PHASE_FETCHING_PARTITION;
         repli_timer_start(c->repl, &c->timer, read_whole_partition, 0);
     } else if (count) {
         repli_store_write(c->repl, &c->write, &c->group, count, REPL_DURABLE_LOG, on_page_written);
@@ -125,7 +134,7 @@ static void write_page(struct repl_read *read)
 /* Returns whether the value may be durable on a majority that does not include this replica. */
 static bool may_lack_write(struct repl *repl, const struct repli_instance *i)
 {
-    if (!i->is_in_undecided_list || !repli_instance_is_locally_replicated(repl, i))
+    if (i->state != REPLI_VALUE_UNDECIDED || !repli_instance_is_locally_replicated(repl, i))
         return false;
 
     const struct ring_placement *placement =
@@ -166,6 +175,9 @@ static void begin_read(struct repl *repl, struct repli_timer *timer)
     struct repli_catch_up *c = BASE_CONTAINER(timer, struct repli_catch_up, timer);
     const struct repli_instance *i = c->instance;
     bool is_next_local;
+    BASE_ASSERT(c->phase == PHASE_DELAYED && i->catch_up == c);
+
+    c->phase = PHASE_FETCHING_ROWS;
     c->accepted = i->accepted;
     c->waiting = repli_instance_get_waiting_ballot(i, &is_next_local);
     c->done = i->done;
@@ -177,8 +189,8 @@ static void begin_read(struct repl *repl, struct repli_timer *timer)
         return;
     }
 
-    base_trace(repl->ports.log, "Paxos: ballot %llu is superseded but not written; catching up",
-               (unsigned long long)c->accepted);
+    REPLI_PAXOS_TRACE(repl, i->table_id, model_token_get(i->pkey), c->accepted, "catch-up: %s",
+                      "the value is superseded but not written");
     repl_read_start(repl, &c->read);
 }
 

@@ -205,7 +205,7 @@ static bool reserve_rows(struct repli_txn *t)
         repli_round_suspend(t->repl, &t->parts[i].round);
         t->parts[i].is_held = false;
     }
-    t->phase = PHASE_WAITING;
+    repli_txn_set_phase(t, PHASE_WAITING);
     repli_timer_disarm(t->repl, &t->retry_timer);
     return false;
 }
@@ -241,6 +241,8 @@ static void draw_id(struct repli_txn *t)
 
 void repli_txn_begin_attempt(struct repli_txn *t)
 {
+    BASE_ASSERT(t->client && t->effect == REPLI_EFFECT_NONE);
+
     const uint64_t wait_ns = t->is_renewed ? 0 : get_queue_wait_ns(t);
     if (wait_ns) {
         repli_timer_arm_after(t->repl, &t->retry_timer, wait_ns);
@@ -268,7 +270,7 @@ static void renew_promises(struct repli_txn *t)
     for (size_t i = 0; i < t->part_count; i++)
         t->parts[i].is_held = true;
     t->is_renewed = true;
-    t->phase = PHASE_WAITING;
+    repli_txn_set_phase(t, PHASE_WAITING);
     repli_txn_begin_attempt(t);
 }
 
@@ -287,10 +289,9 @@ static bool has_ageing_lease(const struct repli_txn *t)
  * and if so starts a recovery round for it. A contended partition also ends a series of commits. */
 static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
 {
-    uint64_t done;
     struct repli_value value;
-    const struct repli_vote *last = repli_round_find_accepted(r, &done);
-    t->is_in_series &= !last && r->ballot >= done + CONTENDED_US;
+    const struct repli_vote *last = repli_round_find_accepted(r);
+    t->is_in_series &= !last && r->ballot >= r->found_done + CONTENDED_US;
     const bool is_open =
         last && repli_value_get(last->promise.value, &value) &&
         (value.transaction.len || !repli_round_is_met(t->repl, r, &r->serial, repli_vote_written));
@@ -334,7 +335,7 @@ static int build_part_values(struct repli_txn *t, const struct model_transaction
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
         part->value = part->empty_mutation;
         part->proposed_ballot = part->round.ballot;
-        part->is_contacted = part->holds_own_value = true;
+        part->holds_own_value = true;
     }
 
     for (size_t i = 0; i < spec->mutation_count; i++) {
@@ -360,6 +361,7 @@ void repli_txn_on_promised(struct repli_txn *t)
     struct model_transaction *spec = t->client->spec;
     struct base_err err = {0};
     bool is_unfinished = false;
+    BASE_ASSERT(t->phase == PHASE_PREPARE && t->open_bytes == 0);
 
     for (size_t i = 0; i < t->part_count; i++)
         is_unfinished |= recover_if_unfinished(t, &t->parts[i].round);
@@ -413,7 +415,7 @@ void repli_txn_finish_reading(struct repli_txn *t)
         return;
     }
 
-    t->phase = PHASE_PAUSED;
+    repli_txn_set_phase(t, PHASE_PAUSED);
     spec->hold = t->hold = base_random_u64(t->repl->ports.random) | 1;
     repli_timer_arm_after(t->repl, &t->deadline, repli_paxos_scale(t->repl, t->lease_ns));
     repli_txn_respond(t, BASE_OK);
@@ -451,7 +453,7 @@ static int resume(struct repli_txn *paused, const struct model_transaction *spec
 
     for (struct repli_part *part = paused->parts; part < paused->parts + paused->part_count; part++)
         part->round.has_summaries = part->footprint.len > 0;
-    paused->phase = PHASE_PREPARE;
+    repli_txn_set_phase(paused, PHASE_PREPARE);
     paused->is_renewed = false;
     return BASE_OK;
 }
@@ -590,7 +592,7 @@ void repl_transaction_cancel(struct repl *repl, const struct repl_transaction *c
         t = LIST_NEXT(t, link);
 
     repli_event_begin(repl);
-    if (t && !t->may_be_accepted)
+    if (t && t->effect == REPLI_EFFECT_NONE)
         repli_txn_fail(t, BASE_E_INTERRUPTED, "interrupted");
     repli_event_end(repl);
 }

@@ -63,20 +63,30 @@ struct repli_instance *repli_instance_find_or_create(struct repl *repl,
     return i;
 }
 
-static void unlist_undecided(struct repl *repl, struct repli_instance *i)
+void repli_instance_set_state(struct repl *repl, struct repli_instance *i,
+                              enum repli_value_state state)
 {
-    if (!i->is_in_undecided_list)
-        return;
-    LIST_REMOVE(i, undecided_link);
-    i->is_in_undecided_list = false;
-    BASE_ASSERT(repl->undecided > 0);
-    repl->undecided--;
+    static const char *const names[] = {"absent", "undecided", "written", "pruned"};
+    REPLI_PAXOS_TRACE(repl, i->table_id, model_token_get(i->pkey), i->accepted, "value: %s -> %s",
+                      names[i->state], names[state]);
+
+    if (i->state != REPLI_VALUE_UNDECIDED && state == REPLI_VALUE_UNDECIDED) {
+        LIST_INSERT_HEAD(&repl->paxos->undecided, i, undecided_link);
+        i->undecided_ns = repli_now(repl);
+        repl->undecided++;
+    } else if (i->state == REPLI_VALUE_UNDECIDED && state != REPLI_VALUE_UNDECIDED) {
+        BASE_ASSERT(repl->undecided > 0);
+        LIST_REMOVE(i, undecided_link);
+        repl->undecided--;
+    }
+    i->state = state;
 }
 
 void repli_instance_free(struct repl *repl, struct repli_instance *i)
 {
     base_hash_remove(&repl->paxos->instances, &i->by_key);
-    unlist_undecided(repl, i);
+    if (i->state == REPLI_VALUE_UNDECIDED)
+        repli_instance_set_state(repl, i, REPLI_VALUE_NONE);
     repli_instance_stop_catch_up(repl, i);
     repli_timer_disarm(repl, &i->timer);
     base_shared_release(i->value);
@@ -181,7 +191,6 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
                            struct base_shared *shared, struct base_slice bytes,
                            const struct repli_value *value)
 {
-    struct repli_paxos *subsystem = repl->paxos;
     BASE_ASSERT(ballot >= i->accepted); /* invariant 1 of acceptor.c */
 
     struct base_shared *value_buffer = repli_retain_bytes(shared, &bytes);
@@ -194,7 +203,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
         i->epoch = repl_epoch(repl);
     }
 
-    const bool is_already_written = i->written && base_slice_equal(i->value_bytes, bytes);
+    const bool is_written = !value->has_changes || (is_repeated && i->state == REPLI_VALUE_WRITTEN);
     base_shared_release(i->value);
     i->value = value_buffer;
     i->value_bytes = bytes;
@@ -203,7 +212,6 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     i->accepted = ballot;
     if (i->promised < ballot)
         i->promised = ballot;
-    i->written = !value->has_changes || is_already_written;
     i->is_overdue = false;
 
     /* A part does not say how many bytes the others have, but the lease does (choose_leases()). */
@@ -223,22 +231,10 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
                                          : repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
     i->recover_at_ns += i->allowance_ns;
 
-    if (i->written) {
-        repli_instance_mark_decided(repl, i);
-    } else if (!i->is_in_undecided_list) {
-        LIST_INSERT_HEAD(&subsystem->undecided, i, undecided_link);
-        i->is_in_undecided_list = true;
-        i->undecided_ns = repli_now(repl);
-        repl->undecided++;
-    }
+    repli_instance_set_state(repl, i, is_written ? REPLI_VALUE_WRITTEN : REPLI_VALUE_UNDECIDED);
+    if (is_written)
+        repli_paxos_resume_reads(repl, &i->reads);
 
     repli_instance_arm_timer(repl, i);
     return true;
-}
-
-void repli_instance_mark_decided(struct repl *repl, struct repli_instance *i)
-{
-    BASE_ASSERT(i->written || !i->accepted); /* invariant 6 of acceptor.c */
-    unlist_undecided(repl, i);
-    repli_paxos_resume_reads(repl, &i->reads);
 }

@@ -51,7 +51,8 @@ static bool defer_read(struct repl *repl, const struct model_read *cmd,
     if (subsystem->loaded && !wait->since_ns)
         wait->since_ns = repli_now(repl);
 
-    while (i && !(i->is_in_undecided_list && i->undecided_ns <= wait->since_ns && reads(cmd, i)))
+    while (i && !(i->state == REPLI_VALUE_UNDECIDED && i->undecided_ns <= wait->since_ns &&
+                  reads(cmd, i)))
         i = cmd->pkey.len ? NULL : LIST_NEXT(i, undecided_link);
     return queue_waiter(subsystem, i, wait);
 }

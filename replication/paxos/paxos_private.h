@@ -28,8 +28,10 @@
 
 #include <sys/queue.h>
 
+#include "base/log.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
+#include "model/type/key.h"
 #include "replication/core/core.h"
 #include "replication/core/sync.h"
 #include "replication/paxos/paxos.h"
@@ -54,6 +56,23 @@ struct repli_vote;
 #define REPLI_PAXOS_PAUSE_NS UINT64_C(1000000000)
 #define REPLI_PAXOS_RECOVERIES_MAX 256u /* no recovery round starts beside this many proposals */
 
+/* Logs one step of a partition's consensus at the level TRACE. The line has the first digits of the
+ * table's id, the token and the ballot, by which it can be matched with those of other nodes. */
+#define REPLI_PAXOS_TRACE(repl, table_id, token, ballot, format, ...)                              \
+    base_trace((repl)->ports.log, "table %08x, token %lld, ballot %llu: " format,                  \
+               base_get_be32((table_id).bytes), (long long)(token), (unsigned long long)(ballot),  \
+               __VA_ARGS__)
+#define REPLI_ROUND_TRACE(repl, r, ...)                                                            \
+    REPLI_PAXOS_TRACE(repl, (r)->table_id, model_token_get((r)->pkey.data), (r)->ballot,           \
+                      __VA_ARGS__)
+
+/* One row of a state machine's table, which is indexed by phase. */
+struct repli_phase {
+    const char *name;
+    unsigned next; /* the phases that may follow, as a union of REPLI_TO() */
+};
+#define REPLI_TO(phase) (1u << (phase))
+
 /* Returns the actual length of a lease or a recovery delay whose nominal length is `ns`. */
 static inline uint64_t repli_paxos_scale(const struct repl *repl, uint64_t ns)
 {
@@ -75,12 +94,14 @@ enum repli_rank {
     REPLI_RANK_RESOLVER, /* even a deep PREPARE waits for this lease */
 };
 
-/* Suffixes of the error messages for an unknown outcome. A read has no ballot, so it cannot rule
- * out a value that only a minority has accepted; only a later chosen round does (decision 27). */
-#define REPLI_OUTCOME_FINAL "it may have taken effect; read at SERIAL to check"
-#define REPLI_OUTCOME_OPEN                                                                         \
-    "it may still take effect, even after a read, until a later conditional write or transaction " \
-    "has changed the partition"
+/* What a proposer or a transaction knows about the effect of its client's write. */
+enum repli_effect {
+    REPLI_EFFECT_NONE,     /* no acceptor holds the write, so it may safely start again */
+    REPLI_EFFECT_POSSIBLE, /* some acceptor may have accepted it, so it may take effect later */
+    REPLI_EFFECT_FINAL,    /* it has either taken effect or never will */
+};
+/* Returns the clause that explains `effect` in an error message (round.c). */
+const char *repli_effect_describe(enum repli_effect effect);
 
 #define REPLI_PAXOS_READ_BYTES_MAX (UINT64_C(64) << 20) /* unless a read names its rows */
 #define REPLI_PAXOS_READ_TOO_LARGE "the operation reads more than 64 MiB from one partition"
@@ -115,6 +136,9 @@ enum { REPLI_PART_ABORTED = 0x01, REPLI_PART_LOCAL = 0x02, REPLI_PART_LINKED = 0
 #define REPLI_PROPOSAL_ID_LOCAL (UINT64_C(1) << 63)
 /* Validates and decodes a value. *out borrows from `bytes`. Returns false if it is malformed. */
 bool repli_value_get(struct base_slice bytes, struct repli_value *out);
+/* Sets *out to a mutation in `arena` that only names the partition. Returns NOMEM on failure. */
+BASE_MUST int repli_make_empty_mutation(struct base_arena *arena, struct base_uuid table_id,
+                                        struct base_slice pkey, struct base_slice *out);
 /* Decodes the next entry of repli_value.partitions. Returns false if it is malformed. */
 bool repli_value_next_partition(struct base_reader *in, struct model_transaction_partition *out);
 /* Appends the description of a transaction with `count` partitions. With REPLI_PART_LINKED,
@@ -123,14 +147,22 @@ BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid
                                           const struct model_transaction_partition *partitions,
                                           size_t count);
 
+/* The state of an instance's accepted value. Accepting a value leads from any state to UNDECIDED,
+ * or to WRITTEN if there is nothing to write. The local write leads from UNDECIDED to WRITTEN.
+ * Deleting the value leads from UNDECIDED to NONE, and from WRITTEN to PRUNED. */
+enum repli_value_state {
+    REPLI_VALUE_NONE,      /* there is no value */
+    REPLI_VALUE_UNDECIDED, /* it is not written here, and may have been chosen, so reads wait */
+    REPLI_VALUE_WRITTEN,   /* it is in the local table, or changes nothing */
+    REPLI_VALUE_PRUNED,    /* there is no value, and the last one was written */
+};
+
 /* The acceptor's in-memory state for one partition. It is freed when only the promised ballot
  * remains, which then moves to repli_paxos.promises. */
 struct repli_instance {
     struct base_hash_entry by_key;
-    LIST_ENTRY(repli_instance) undecided_link;
-    /* The instance is in repli_paxos.undecided, because its value is accepted but not yet written
-     * here. */
-    bool is_in_undecided_list;
+    enum repli_value_state state;              /* see repli_instance_set_state() */
+    LIST_ENTRY(repli_instance) undecided_link; /* in repli_paxos.undecided while UNDECIDED */
     uint64_t undecided_ns; /* reads that began before this monotonic time need not wait */
     /* The highest promised ballot, and the monotonic time at which its lease ends. */
     uint64_t promised, lease_until_ns;
@@ -153,7 +185,6 @@ struct repli_instance {
     /* The last done ballot. It and the abandoned ones are kept until that monotonic time. */
     uint64_t done, done_until_ns;
     bool is_done_unrecorded; /* the write of that ballot has failed, and is going to be repeated */
-    bool written;            /* the value is in the local store or changes nothing */
     bool is_in_series;       /* it has replaced a value whose DONE had not arrived yet */
     uint64_t synced;         /* a ballot whose value is known to be written durably */
     unsigned busy;           /* references held by operations in progress */
@@ -306,6 +337,10 @@ struct repli_promise {
     struct base_slice page;    /* the requested rows */
     bool has_pages;            /* `page` holds one length-prefixed page per read command */
 };
+static inline const char *repli_promise_describe(const struct repli_promise *p)
+{
+    return p->agreed ? "agreed" : p->rows_only ? "no promise" : "rejected";
+}
 /* Validates and decodes a response. Returns false if it is malformed. */
 bool repli_promise_get(struct base_slice response, struct repli_promise *out);
 BASE_MUST int repli_promise_put(struct base_buf *out, const struct repli_promise *promise);
@@ -411,8 +446,10 @@ bool repli_instance_catch_up(struct repl *repl, struct repli_instance *instance)
 /* Frees the instance's catch-up, if any. It must have no store operation pending. */
 void repli_instance_stop_catch_up(struct repl *repl, struct repli_instance *instance);
 void repli_instance_free(struct repl *repl, struct repli_instance *instance);
-/* Removes the instance from the undecided list and resumes the reads that wait for it. */
-void repli_instance_mark_decided(struct repl *repl, struct repli_instance *instance);
+/* Changes the state of the value, and keeps repli_paxos.undecided in step. When the state is no
+ * longer UNDECIDED, the caller must resume the instance's `reads`. */
+void repli_instance_set_state(struct repl *repl, struct repli_instance *instance,
+                              enum repli_value_state state);
 /* Reports that a recovery round started by repli_paxos_recover_partition() has ended. */
 void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *table_id,
                                      struct base_slice pkey);
@@ -486,6 +523,8 @@ bool repli_paxos_awaits_live_members(const struct repl *repl);
 
 /* Paxos rounds (round.c). */
 
+/* Each request sets a vote to NOT_REQUESTED or REQUESTED, and the response changes REQUESTED to one
+ * of the other states. A round has no phase of its own, because its initiator has one. */
 enum repli_vote_state {
     REPLI_VOTE_NOT_REQUESTED, /* the replica was not contacted */
     REPLI_VOTE_REQUESTED,     /* the response is pending */
@@ -531,7 +570,8 @@ struct repli_round {
     struct repli_requirement serial, level;
     uint64_t ballot, previous_ballot,
         highest_rejected; /* current, previous, highest seen in a rejection */
-    uint64_t found;       /* highest accepted ballot in the promises */
+    /* The highest accepted and done ballots in the promises; see repli_round_find_accepted(). */
+    uint64_t found_accepted, found_done;
     /* The highest done ballot in any response, and its value when the last request was sent. */
     uint64_t highest_done, known_done;
     unsigned busy;      /* nonzero while sending; suppresses `on_response` */
@@ -635,8 +675,8 @@ bool repli_round_must_write_first(const struct repl *repl, const struct repli_ro
  * power cut, a read at LOCAL_QUORUM would not wait for the accepted value to be written again. */
 bool repli_round_must_sync_first(const struct repli_round *round);
 /* Returns the promise with the highest accepted ballot, or NULL if there is none or that ballot is
- * known to be done. Sets *done to the highest done ballot in the promises, and updates `found`. */
-const struct repli_vote *repli_round_find_accepted(struct repli_round *round, uint64_t *done);
+ * known to be done. Updates `found_accepted` and `found_done`. */
+const struct repli_vote *repli_round_find_accepted(struct repli_round *round);
 
 /* Appends the round to its contention queue (contention_queue.c) unless it is queued already.
  * `call` fires when it reaches the front. All rounds of one transaction share the same timer. */

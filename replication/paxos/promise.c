@@ -26,10 +26,10 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
     struct base_buf page;
     struct model_overwrite_watch watch; /* a tombstone that the page omits still hides writes */
 
-    if (request->reading_done_ballot)
+    if (request->phase == REQUEST_READS_DONE)
         return repli_paxos_get_done_ballot(source, request->cmd.now_s, &request->stored_done_ballot,
                                            err);
-    if (request->reading_summary)
+    if (request->phase == REQUEST_READS_SUMMARY)
         return model_overwrite_summarize(request->table, &request->footprint, source,
                                          request->since_us, &request->arena,
                                          &request->promise.summary, err);
@@ -62,10 +62,10 @@ static enum repl_progress submit_read(struct repl *repl, struct repli_paxos_requ
     repli_store_op_init(&request->store_op, REPL_STORE_READ, on_read_done);
     request->store_op.cmd = &request->cmd;
     request->store_op.consume = consume;
-    request->store_op.is_short =
-        !(request->reading_summary && (m->range_count || !model_deletion_is_none(m->deletion)));
+    request->store_op.is_short = !(request->phase == REQUEST_READS_SUMMARY &&
+                                   (m->range_count || !model_deletion_is_none(m->deletion)));
     request->store_op.accepted_epoch = request->epoch;
-    request->store_op.salvage = request->reading_done_ballot && repl->is_abstaining;
+    request->store_op.salvage = request->phase == REQUEST_READS_DONE && repl->is_abstaining;
     request->store_op.timeout_ns = repl->config.write_timeout_ns;
     request->store_op.deadline_ns = request->in ? request->in->deadline_ns : 0;
     request->store_op.is_continuation = request->page.len > REPLI_RESERVATION_MIN;
@@ -86,7 +86,7 @@ static int build_rows_read(struct repl *repl, struct repli_paxos_request *reques
     if (!table) /* dropped while the request waited */
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
 
-    if (request->reading_summary) {
+    if (request->phase == REQUEST_READS_SUMMARY) {
         rc = model_overwrite_find_slices(&request->footprint, 1, &request->arena,
                                          &command.cmd.slices);
     } else if (request->has_reads) {
@@ -122,20 +122,20 @@ static int build_next_read(struct repl *repl, struct repli_paxos_request *reques
      * covers the rows that the mutation writes, so that read is skipped if the page's highest
      * timestamp rules out a conflict. */
     int64_t since_us;
-    request->reading_summary =
-        request->needs_summary && request->promise.agreed &&
+    if (request->phase == REQUEST_READS_ROWS && request->needs_summary && request->promise.agreed &&
         (request->has_reads || repli_lwt_may_conflict(request->table, &request->footprint,
-                                                      request->promise.newest_us, &since_us));
-    request->needs_summary = false;
-    if (request->reading_summary)
+                                                      request->promise.newest_us, &since_us))) {
+        repli_request_set_phase(repl, request, REQUEST_READS_SUMMARY, "timestamps may conflict");
         return build_rows_read(repl, request, err);
+    }
 
-    *any = request->deep && !request->reading_done_ballot;
-    request->reading_done_ballot = true;
-    return *any ? repli_paxos_build_done_read(&request->arena, &request->instance->table_id,
-                                              repli_instance_pkey(request->instance),
-                                              repli_now_s(repl), &request->cmd)
-                : BASE_OK;
+    *any = request->deep && request->phase != REQUEST_READS_DONE;
+    if (!*any)
+        return BASE_OK;
+    repli_request_set_phase(repl, request, REQUEST_READS_DONE, "the round is deep");
+    return repli_paxos_build_done_read(&request->arena, &request->table_id,
+                                       repli_instance_pkey(request->instance), repli_now_s(repl),
+                                       &request->cmd);
 }
 
 static void send_durable_promise(struct repl *repl, struct repli_sync *sync, int rc)
@@ -145,7 +145,7 @@ static void send_durable_promise(struct repl *repl, struct repli_sync *sync, int
     if (repl->closing) /* a response would let a local proposal continue */
         repli_request_drop(repl, request);
     else if (rc == BASE_OK)
-        repli_request_respond(repl, request);
+        repli_request_respond(repl, request, "the accepted value is durable");
     else
         repli_request_fail(repl, request, rc, "cannot sync the commit log");
 }
@@ -175,7 +175,8 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
     const bool overlaps_repair = request->undecided_repairs != repl->undecided_repairs;
     if (request->page_count > (overlaps_repair ? 0u : 1u) &&
         request->instance->promised != request->ballot) {
-        repli_request_reject(repl, request, request->instance->promised);
+        repli_request_reject(repl, request, request->instance->promised,
+                             "the promise was superseded during the reads");
         return;
     }
 
@@ -185,10 +186,12 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         request->promise.done = request->stored_done_ballot;
 
     if (request->promise.accepted && request->promise.written &&
-        request->instance->synced != request->promise.accepted) /* invariant 7 of acceptor.c */
+        request->instance->synced != request->promise.accepted) { /* invariant 7 of acceptor.c */
+        repli_request_set_phase(repl, request, REQUEST_SYNCS, "the value's write is not durable");
         repli_sync_local(repl, &request->sync, send_durable_promise);
-    else
-        repli_request_respond(repl, request);
+    } else {
+        repli_request_respond(repl, request, "the reads are complete");
+    }
 }
 
 static void on_read_done(struct repl_store_op *op)
@@ -202,6 +205,9 @@ static void on_read_done(struct repl_store_op *op)
 
 void repli_request_read_rows(struct repl *repl, struct repli_paxos_request *request)
 {
+    repli_request_set_phase(repl, request, REQUEST_READS_ROWS,
+                            request->promise.agreed ? "the ballot is promised"
+                                                    : "the lease is taken");
     request->read_spec_left = base_reader(request->read_spec);
     request->undecided_repairs = repl->undecided_repairs;
     continue_prepare(repl, request);

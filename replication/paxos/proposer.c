@@ -45,8 +45,31 @@
 #define STRAGGLER_NS UINT64_C(100000000)
 #define RETRY_NS (UINT64_C(5) * 1000000u)
 
-/* In PHASE_WAITING no votes are expected: a retry or the write at the client's level is pending. */
-enum phase { PHASE_PREPARE, PHASE_CONFIRM, PHASE_ACCEPT, PHASE_WAITING };
+enum phase {
+    PHASE_WAITING, /* for a retry, for memory, or for its turn in the contention queue */
+    PHASE_PREPARE, /* it collects promises and rows */
+    PHASE_CONFIRM, /* it has nothing to write, and checks that the promises stand (invariant 5) */
+    PHASE_ACCEPT,  /* it proposes a value */
+    PHASE_WRITING, /* the client's value is chosen, and is being written at the client's level */
+};
+
+/* The allowed transitions. A proposal may end in any phase. Until it is writing, it may start again
+ * at any time, because the contention queue also wakes a proposal that has stopped waiting for it. */
+#define RESTART (REPLI_TO(PHASE_WAITING) | REPLI_TO(PHASE_PREPARE))
+static const struct repli_phase phases[] = {
+    [PHASE_WAITING] = {"waiting", RESTART},
+    [PHASE_PREPARE] = {"prepare", RESTART | REPLI_TO(PHASE_CONFIRM) | REPLI_TO(PHASE_ACCEPT)},
+    [PHASE_CONFIRM] = {"confirm", RESTART},
+    [PHASE_ACCEPT] = {"accept", RESTART | REPLI_TO(PHASE_WRITING)},
+    [PHASE_WRITING] = {"writing", 0},
+};
+
+/* The value that PHASE_ACCEPT proposes. */
+enum proposed {
+    PROPOSED_OTHER, /* the open value of another proposer */
+    PROPOSED_OWN,   /* the client's mutation */
+    PROPOSED_NO_OP, /* an empty value, which makes the outcome of the client's mutation final */
+};
 
 /* A lightweight transaction or a recovery round in progress. A value is "open" if it has been
  * accepted but is not known to be "done", that is, written by a majority. A "deep" round also reads
@@ -61,14 +84,12 @@ struct repli_proposal {
     struct base_arena arena;
     struct base_slice conditions, mutation;
     enum phase phase;
-    struct base_slice current; /* in PHASE_CONFIRM, the rows for the client */
-    bool deep;                 /* send REPLI_PREPARE_DEEP */
-    bool waits;                /* send REPLI_PREPARE_WAITS */
-    bool holds;                /* the conditions hold on the rows returned so far */
-    bool own;                  /* the proposed mutation is ours */
-    bool may_be_accepted;      /* some acceptor may have accepted ours */
-    bool is_finalizing;        /* an empty value is proposed, to make the outcome of ours final */
-    bool is_final;             /* ours has taken effect, or never will */
+    struct base_slice current;             /* in PHASE_CONFIRM, the rows for the client */
+    bool deep;                             /* send REPLI_PREPARE_DEEP */
+    bool waits;                            /* send REPLI_PREPARE_WAITS */
+    bool holds;                            /* the conditions hold on the rows returned so far */
+    enum proposed proposed;                /* valid in PHASE_ACCEPT */
+    enum repli_effect effect;              /* of the client's mutation */
     struct base_slice own_mutation;        /* our own value, as proposed */
     uint64_t last_own_ballot;              /* the last ballot under which we proposed it */
     struct repli_level_write *level_write; /* or NULL; it may outlive the proposal */
@@ -82,6 +103,19 @@ struct repli_proposal {
 
 /* Sends PREPARE with a new ballot, planning again first if the plan is outdated. */
 static void begin_round(struct repl *repl, struct repli_proposal *p);
+
+static void set_phase(struct repl *repl, struct repli_proposal *p, enum phase phase)
+{
+    REPLI_ROUND_TRACE(repl, &p->round, "proposal: %s -> %s", phases[p->phase].name,
+                      phases[phase].name);
+    BASE_ASSERT(phases[p->phase].next & REPLI_TO(phase));
+    p->phase = phase;
+}
+
+static bool is_counting_votes(const struct repli_proposal *p)
+{
+    return p->phase != PHASE_WAITING && p->phase != PHASE_WRITING;
+}
 
 /* Completion. */
 
@@ -128,6 +162,7 @@ static void respond_to_client(struct repl *repl, struct repli_proposal *p, int r
  * no value is left open. */
 static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
 {
+    REPLI_ROUND_TRACE(repl, &p->round, "proposal ends: %s", base_err_describe(rc));
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
 
@@ -145,14 +180,12 @@ static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
  * may have, any error but TIMEOUT and CLOSED becomes UNKNOWN. */
 static void fail_proposal(struct repl *repl, struct repli_proposal *p, int rc, const char *text)
 {
-    const bool needed_other_dcs = !p->is_final || !p->round.level.local_only;
-    if (p->write && p->may_be_accepted && rc != BASE_E_CLOSED)
+    const bool needed_other_dcs = p->effect != REPLI_EFFECT_FINAL || !p->round.level.local_only;
+    if (p->write && p->effect != REPLI_EFFECT_NONE && rc != BASE_E_CLOSED)
         rc = rc == BASE_E_TIMEOUT ? rc : BASE_E_UNKNOWN;
     if (p->write)
         (void)base_err_set(&p->write->outcome.err, rc, "conditional write: %s; %s%s", text,
-                           !p->may_be_accepted ? "nothing was written"
-                           : p->is_final       ? REPLI_OUTCOME_FINAL
-                                               : REPLI_OUTCOME_OPEN,
+                           repli_effect_describe(p->effect),
                            needed_other_dcs ? repli_round_advise(repl, &p->round, rc, false) : "");
     end_proposal(repl, p, rc);
 }
@@ -164,7 +197,7 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
         repli_timer_arm(repl, timer, p->round.deadline_ns);
         return;
     }
-    if (p->memory.is_waiting && !p->may_be_accepted) {
+    if (p->memory.is_waiting && p->effect == REPLI_EFFECT_NONE) {
         fail_proposal(repl, p, BASE_E_OVERLOADED, REPLI_NO_READ_MEMORY);
         return;
     }
@@ -175,7 +208,7 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
     if (p->phase == PHASE_PREPARE || p->phase == PHASE_CONFIRM)
         release_promises(repl, p);
 
-    const bool is_busy = p->write && p->write->spec.reports_busy && !p->may_be_accepted;
+    const bool is_busy = p->write && p->write->spec.reports_busy && p->effect == REPLI_EFFECT_NONE;
     fail_proposal(repl, p, is_busy ? BASE_E_BUSY : BASE_E_TIMEOUT,
                   "timed out waiting for the replicas to agree");
 }
@@ -236,10 +269,10 @@ static int plan_round(struct repl *repl, struct repli_proposal *p, struct repl_o
 static void begin_round(struct repl *repl, struct repli_proposal *p)
 {
     struct repl_outcome unused_outcome = {0};
-    p->phase = PHASE_PREPARE;
-    p->holds = p->is_finalizing = false;
+    set_phase(repl, p, PHASE_PREPARE);
+    p->holds = false;
     if (p->round.outdated && repl_epoch(repl) <= p->round.epoch) {
-        p->phase = PHASE_WAITING;
+        set_phase(repl, p, PHASE_WAITING);
         repli_timer_arm_after(repl, &p->retry_timer, RETRY_NS);
         return;
     }
@@ -254,7 +287,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
     }
 
     if (p->write && !repli_reserve(repl, &p->memory, repli_round_estimate_rows(repl, &p->round))) {
-        p->phase = PHASE_WAITING;
+        set_phase(repl, p, PHASE_WAITING);
         repli_round_suspend(repl, &p->round);
         repli_timer_disarm(repl, &p->retry_timer);
         return;
@@ -277,19 +310,23 @@ static void on_memory_granted(struct repl *repl, struct repl_reservation *memory
 static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t after_ns)
 {
     repli_round_stop(repl, &p->round);
-    p->phase = PHASE_WAITING;
+    set_phase(repl, p, PHASE_WAITING);
     repli_timer_arm_after(repl, &p->retry_timer, after_ns);
 }
 
-static void propose(struct repl *repl, struct repli_proposal *p, struct base_slice mutation)
+static void propose(struct repl *repl, struct repli_proposal *p, enum proposed proposed,
+                    struct base_slice mutation)
 {
-    BASE_ASSERT(p->phase == PHASE_PREPARE); /* invariant 2 */
+    /* Invariant 2. */
     BASE_ASSERT(repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_agreed));
 
-    p->phase = PHASE_ACCEPT;
-    p->may_be_accepted |= p->own;
-    if (p->own)
+    set_phase(repl, p, PHASE_ACCEPT);
+    p->proposed = proposed;
+    if (proposed == PROPOSED_OWN) {
+        p->effect = REPLI_EFFECT_POSSIBLE;
         p->last_own_ballot = p->round.ballot;
+    }
+
     if (repli_round_send_value(repl, &p->round, REPL_VERB_PAXOS_ACCEPT, mutation) != BASE_OK) {
         release_promises(repl, p);
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
@@ -377,31 +414,19 @@ static uint64_t hash_replicas(const struct repli_round *round)
  * replicas. */
 static bool is_nothing_chosen_since(struct repli_proposal *p)
 {
-    uint64_t done;
-    (void)repli_round_find_accepted(&p->round, &done);
+    (void)repli_round_find_accepted(&p->round);
     return p->deep && p->own_replicas_hash && p->own_replicas_hash == hash_replicas(&p->round) &&
-           p->round.found < p->first_own_ballot && done < p->first_own_ballot;
-}
-
-/* Sets *out to a mutation that names the partition and changes nothing. */
-static int make_empty_mutation(struct repli_proposal *p, struct base_uuid table_id,
-                               struct base_slice pkey, struct base_slice *out)
-{
-    struct base_buf mutation;
-    base_buf_init_in_arena(&mutation, &p->arena, SIZE_MAX / 2);
-    const int rc = model_mutation_put(&mutation, table_id, pkey, MODEL_DELETION_NONE,
-                                      (struct base_slice){0}, NULL, 0, NULL, 0);
-    *out = base_buf_view(&mutation);
-    return rc;
+           p->round.found_accepted < p->first_own_ballot &&
+           p->round.found_done < p->first_own_ballot;
 }
 
 /* Asks whether the promises still stand, before `current` is reported (invariant 5). */
 static void confirm_promises(struct repl *repl, struct repli_proposal *p, struct base_slice current)
 {
     struct base_slice empty;
-    p->phase = PHASE_CONFIRM;
+    set_phase(repl, p, PHASE_CONFIRM);
     if (base_arena_copy(&p->arena, current, &p->current) != BASE_OK ||
-        make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) != BASE_OK ||
+        repli_make_empty_mutation(&p->arena, p->round.table_id, p->round.pkey, &empty) != BASE_OK ||
         repli_round_prepare(repl, &p->round, REPLI_PREPARE_CONFIRM, (struct base_slice){0},
                             empty) != BASE_OK)
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
@@ -411,7 +436,7 @@ static void confirm_promises(struct repl *repl, struct repli_proposal *p, struct
  * will. */
 static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
 {
-    p->is_final = true;
+    p->effect = REPLI_EFFECT_FINAL;
     fail_proposal(repl, p, BASE_E_UNKNOWN,
                   "interrupted by a concurrent write or a change of replicas");
 }
@@ -426,16 +451,15 @@ static void fail_as_superseded(struct repl *repl, struct repli_proposal *p)
 static void finalize_unknown_outcome(struct repl *repl, struct repli_proposal *p)
 {
     struct base_slice empty;
-    uint64_t done;
-    (void)repli_round_find_accepted(&p->round, &done);
-    if (done >= p->last_own_ballot || p->round.found >= p->last_own_ballot) {
+    (void)repli_round_find_accepted(&p->round);
+    if (p->round.found_done >= p->last_own_ballot ||
+        p->round.found_accepted >= p->last_own_ballot) {
         release_promises(repl, p);
         fail_as_superseded(repl, p);
-    } else if (make_empty_mutation(p, p->round.table_id, p->round.pkey, &empty) == BASE_OK &&
+    } else if (repli_make_empty_mutation(&p->arena, p->round.table_id, p->round.pkey, &empty) ==
+                   BASE_OK &&
                append_id(p, &empty) == BASE_OK) {
-        p->own = false;
-        p->is_finalizing = true;
-        propose(repl, p, empty);
+        propose(repl, p, PROPOSED_NO_OP, empty);
     } else {
         release_promises(repl, p);
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
@@ -474,7 +498,7 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     const bool proposes = evaluation.holds && !is_empty,
                waits = proposes && !majority_promised && rc == BASE_OK;
     p->holds = evaluation.holds;
-    if (rc == BASE_OK && proposes && majority_promised && !p->may_be_accepted)
+    if (rc == BASE_OK && proposes && majority_promised && p->effect == REPLI_EFFECT_NONE)
         rc = make_value(p, &mutation, &err);
     if (rc == BASE_OK && p->standing)
         rc = hand_over_ballot(p, &err);
@@ -483,16 +507,14 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
         release_promises(repl, p);
         fail_proposal(repl, p, rc, err.text[0] ? err.text : base_err_describe(rc));
     } else if (mutation.len) {
-        p->own = true;
         p->own_mutation = mutation;
         p->first_own_ballot = p->round.ballot;
         p->own_replicas_hash = hash_replicas(&p->round);
-        propose(repl, p, mutation);
+        propose(repl, p, PROPOSED_OWN, mutation);
     } else if (proposes && majority_promised &&
                is_nothing_chosen_since(p)) { /* our ACCEPT was lost */
-        p->own = true;
-        propose(repl, p, p->own_mutation);
-    } else if (majority_promised && p->may_be_accepted && !is_empty) {
+        propose(repl, p, PROPOSED_OWN, p->own_mutation);
+    } else if (majority_promised && p->effect != REPLI_EFFECT_NONE && !is_empty) {
         finalize_unknown_outcome(repl, p);
     } else if (!proposes && !repli_round_has_equal_rows(&p->round)) {
         BASE_ASSERT(majority_promised);
@@ -538,8 +560,8 @@ static void complete_open_value(struct repl *repl, struct repli_proposal *p,
     /* Determine whether the open value is our own earlier proposal. If our value ends with a
          * proposal id, equal bytes prove that. Without an id, another client may have proposed an
          * identical mutation, so the ballot must be ours too. */
-    p->own =
-        p->may_be_accepted && base_slice_equal(last->promise.value, p->own_mutation) &&
+    const bool is_own =
+        p->effect != REPLI_EFFECT_NONE && base_slice_equal(last->promise.value, p->own_mutation) &&
         (value->mutation.len < p->own_mutation.len || last->promise.accepted == p->last_own_ballot);
 
     struct base_slice mutation;
@@ -552,7 +574,7 @@ static void complete_open_value(struct repl *repl, struct repli_proposal *p,
     }
 
     if (rc == BASE_OK)
-        propose(repl, p, mutation);
+        propose(repl, p, is_own ? PROPOSED_OWN : PROPOSED_OTHER, mutation);
     else
         fail_proposal(repl, p, BASE_E_NOMEM, "out of memory");
 }
@@ -561,9 +583,8 @@ static void complete_open_value(struct repl *repl, struct repli_proposal *p,
  * evaluates the client's conditions. */
 static void majority_promised(struct repl *repl, struct repli_proposal *p)
 {
-    uint64_t done;
     struct repli_value value = {0};
-    const struct repli_vote *last = repli_round_find_accepted(&p->round, &done);
+    const struct repli_vote *last = repli_round_find_accepted(&p->round);
 
     if (last && repli_value_get(last->promise.value, &value) && value.transaction.len) {
         resolve_part(repl, &p->round, last, &value);
@@ -594,13 +615,13 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
     } else if (open) {
         complete_open_value(repl, p, last, &value);
     } else if (!p->write) {
-        const uint64_t ballot = done > p->round.found ? done : p->round.found;
+        const uint64_t ballot = last ? p->round.found_accepted : p->round.found_done;
         if (ballot)
             repli_round_notify_acceptors(repl, &p->round, ballot, true);
         release_promises(repl, p);
         end_proposal(repl, p, BASE_OK);
     } else if (!repli_round_has_current_rows(repl, &p->round)) {
-        repli_round_notify_acceptors(repl, &p->round, done, true);
+        repli_round_notify_acceptors(repl, &p->round, p->round.found_done, true);
         begin_round(repl, p);
     } else {
         (void)evaluate_conditions(repl, p, true);
@@ -644,7 +665,7 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p, bool has
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
     repli_timer_disarm(repl, &p->retry_timer);
-    p->phase = PHASE_WAITING;
+    set_phase(repl, p, PHASE_WRITING);
     p->level_write = w;
 
     w->done = on_level_write_done;
@@ -662,15 +683,18 @@ static void write_at_level(struct repl *repl, struct repli_proposal *p, bool has
  * acceptances also satisfy the client's consistency level. */
 static void finish_accept(struct repl *repl, struct repli_proposal *p, bool level_met)
 {
+    BASE_ASSERT(p->phase == PHASE_ACCEPT);
+
     const bool is_being_written = repli_paxos_commit(repl, &p->round);
-    if (p->write && p->own && level_met && !repli_round_must_write_first(repl, &p->round)) {
+    if (p->write && p->proposed == PROPOSED_OWN && level_met &&
+        !repli_round_must_write_first(repl, &p->round)) {
         p->write->outcome.required = p->round.serial.required;
         p->write->outcome.received = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED);
         end_proposal(repl, p, BASE_OK);
-    } else if (p->write && p->own) {
-        p->is_final = true;
+    } else if (p->write && p->proposed == PROPOSED_OWN) {
+        p->effect = REPLI_EFFECT_FINAL;
         write_at_level(repl, p, is_being_written);
-    } else if (p->is_finalizing) {
+    } else if (p->proposed == PROPOSED_NO_OP) {
         fail_as_superseded(repl, p);
     } else if (p->write) {
         /* We have completed another proposer's value, so start again with ours. The replicas
@@ -694,18 +718,19 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
     const bool yields = p->is_recovery && p->waits && repl->has_several_dcs;
 
     p->waits = true;
-    if (p->phase == PHASE_ACCEPT && p->own) {
+    if (p->phase == PHASE_ACCEPT && p->proposed == PROPOSED_OWN) {
         /* Our mutation is certainly not accepted anywhere only if this was its first ACCEPT and
          * every replica that was contacted has rejected it. */
-        p->may_be_accepted = p->round.ballot != p->first_own_ballot ||
-                             repli_round_count_votes(&p->round, REPLI_VOTE_AGREED) +
-                                     repli_round_count_votes(&p->round, REPLI_VOTE_REQUESTED) +
-                                     repli_round_count_votes(&p->round, REPLI_VOTE_FAILED) >
-                                 0;
-        p->deep |= p->may_be_accepted;
+        const unsigned possible_holders = repli_round_count_votes(&p->round, REPLI_VOTE_AGREED) +
+                                          repli_round_count_votes(&p->round, REPLI_VOTE_REQUESTED) +
+                                          repli_round_count_votes(&p->round, REPLI_VOTE_FAILED);
+        if (p->round.ballot == p->first_own_ballot && possible_holders == 0)
+            p->effect = REPLI_EFFECT_NONE;
+        else
+            p->deep = true;
     }
 
-    if (p->write && !p->may_be_accepted &&
+    if (p->write && p->effect == REPLI_EFFECT_NONE &&
         repli_round_lacks_space(repl, &p->round, &p->write->outcome)) {
         release_promises(repl, p);
         fail_proposal(repl, p, BASE_E_NOSPACE, REPLI_NO_SPACE);
@@ -747,7 +772,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
 {
     struct repli_proposal *p = BASE_CONTAINER(r, struct repli_proposal, round);
 
-    if (p->phase == PHASE_WAITING)
+    if (!is_counting_votes(p))
         return;
 
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
@@ -764,13 +789,14 @@ static void check_votes(struct repl *repl, struct repli_round *r)
 
     /* Equal rows of a majority suffice to report failed conditions, even without its promises. */
     if (p->phase == PHASE_PREPARE && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) &&
-        !p->holds && !p->may_be_accepted && !p->standing &&
+        !p->holds && p->effect == REPLI_EFFECT_NONE && !p->standing &&
         repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&
         repli_round_has_equal_rows(r) && !evaluate_conditions(repl, p, false))
         return;
 
     if (met) {
-        const bool level_met = !p->own || repli_round_is_met(repl, r, &r->level, repli_vote_agreed);
+        const bool level_met = p->proposed != PROPOSED_OWN ||
+                               repli_round_is_met(repl, r, &r->level, repli_vote_agreed);
         if (level_met || !repli_round_is_met(repl, r, &r->level, repli_vote_may_agree))
             finish_accept(repl, p, level_met);
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
@@ -790,7 +816,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
 static void on_split_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, split_timer);
-    if (p->phase != PHASE_WAITING)
+    if (is_counting_votes(p))
         on_rejected(repl, p);
 }
 
@@ -868,7 +894,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
     if (!p)
         return false;
 
-    int rc = make_empty_mutation(p, *table_id, pkey, &p->mutation);
+    int rc = repli_make_empty_mutation(&p->arena, *table_id, pkey, &p->mutation);
     p->deep = true;
     p->is_for_local_client = for_local_client;
     if (rc == BASE_OK)

@@ -22,6 +22,7 @@ enum round_end {
     END_WRITTEN,  /* a majority has written the value */
     END_DROPPED,  /* the acceptor drops a value whose outcome is unknown; never sent to a peer */
 };
+static const char *const end_names[] = {"released", "done", "dropped"};
 
 struct repli_paxos_done_batch {
     struct repli_paxos_done_batch *next;
@@ -29,27 +30,29 @@ struct repli_paxos_done_batch {
     struct base_buf entries;
 };
 
-/* Delivers one batch to its member, which may be this node, and frees it. */
-static void notify_done(struct repl *repl, struct repli_paxos_done_batch *batches)
+static void free_batch(struct repli_paxos_done_batch *batch)
 {
-    int member = ring_member_find(repl->ring, batches->host_id);
-    if (repli_is_self(repl, batches->host_id))
-        repli_paxos_end_rounds(repl, base_buf_view(&batches->entries), false);
-    else if (member >= 0)
-        repli_send_one_way(repl, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
-                           REPL_VERB_PAXOS_DONE, base_buf_view(&batches->entries));
-    base_buf_fini(&batches->entries);
-    free(batches);
+    base_buf_fini(&batch->entries);
+    free(batch);
 }
 
+/* Delivers each batch to its member, which may be this node. */
 static void send_all_batches(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_paxos_done_batch *list = repl->paxos->batches;
+    struct repli_paxos_done_batch *batch = repl->paxos->batches;
     (void)timer;
     repl->paxos->batches = NULL;
-    for (struct repli_paxos_done_batch *next; list; list = next) {
-        next = list->next;
-        notify_done(repl, list);
+
+    for (struct repli_paxos_done_batch *next; batch; batch = next) {
+        const int member = ring_member_find(repl->ring, batch->host_id);
+        if (repli_is_self(repl, batch->host_id))
+            repli_paxos_end_rounds(repl, base_buf_view(&batch->entries), false);
+        else if (member >= 0)
+            repli_send_one_way(repl, repli_member_peer(repl, (size_t)member), REPL_LANE_POINT,
+                               REPL_VERB_PAXOS_DONE, base_buf_view(&batch->entries));
+
+        next = batch->next;
+        free_batch(batch);
     }
 }
 
@@ -59,27 +62,26 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
                             enum round_end end)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    struct repli_paxos_done_batch *batches = subsystem->batches;
+    struct repli_paxos_done_batch *batch = subsystem->batches;
 
-    while (batches && !base_uuid_equal(batches->host_id, host_id))
-        batches = batches->next;
-    if (!batches) {
-        batches = calloc(1, sizeof *batches);
-        if (!batches)
+    while (batch && !base_uuid_equal(batch->host_id, host_id))
+        batch = batch->next;
+    if (!batch) {
+        batch = calloc(1, sizeof *batch);
+        if (!batch)
             return; /* Leases expire, and the acceptors recover the round themselves. */
-        batches->host_id = host_id;
-        base_buf_init(&batches->entries, SIZE_MAX / 2);
-        batches->next = subsystem->batches;
-        subsystem->batches = batches;
+        batch->host_id = host_id;
+        base_buf_init(&batch->entries, SIZE_MAX / 2);
+        batch->next = subsystem->batches;
+        subsystem->batches = batch;
     }
 
-    if (base_buf_reserve(&batches->entries, 8 + 1 + 16 + BASE_VARINT_LEN_MAX + pkey.len) ==
-        BASE_OK) {
-        uint8_t *p = batches->entries.data + batches->entries.len;
+    if (base_buf_reserve(&batch->entries, 8 + 1 + 16 + BASE_VARINT_LEN_MAX + pkey.len) == BASE_OK) {
+        uint8_t *p = batch->entries.data + batch->entries.len;
         base_put_le64(p, ballot);
         p[8] = (uint8_t)end;
         memcpy(p + 9, table_id->bytes, 16);
-        batches->entries.len = (size_t)(base_put_bytes(p + 25, pkey) - batches->entries.data);
+        batch->entries.len = (size_t)(base_put_bytes(p + 25, pkey) - batch->entries.data);
     }
 
     /* Other proposers may be waiting. Rounds end in groups anyway, when their sync completes. */
@@ -102,11 +104,9 @@ void repli_paxos_notify_close(struct repl *repl)
 {
     struct repli_paxos *subsystem = repl->paxos;
     repli_timer_disarm(repl, &subsystem->notify_done);
-    while (subsystem->batches) {
-        struct repli_paxos_done_batch *batches = subsystem->batches;
-        subsystem->batches = batches->next;
-        base_buf_fini(&batches->entries);
-        free(batches);
+    for (struct repli_paxos_done_batch *batch; (batch = subsystem->batches) != NULL;) {
+        subsystem->batches = batch->next;
+        free_batch(batch);
     }
 }
 
@@ -163,7 +163,7 @@ static void finish_prune_write(struct repl_store_op *op)
  * before it received the write, and this one would respond without it too. */
 static bool is_unwritten_here(struct repl *repl, const struct repli_instance *i, uint64_t ballot)
 {
-    return i && i->accepted == ballot && !i->written &&
+    return i && i->accepted == ballot && i->state == REPLI_VALUE_UNDECIDED &&
            repli_instance_is_locally_replicated(repl, i);
 }
 
@@ -204,8 +204,11 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
 {
     const bool written = end == END_WRITTEN;
     struct repli_instance *i = repli_instance_find_or_create(repl, table_id, pkey);
-    const bool must_catch_up = written && i && i->is_in_undecided_list && i->accepted < ballot;
+    const bool must_catch_up =
+        written && i && i->state == REPLI_VALUE_UNDECIDED && i->accepted < ballot;
     const bool prunes = end != END_RELEASED && !must_catch_up;
+    REPLI_PAXOS_TRACE(repl, *table_id, model_token_get(pkey.data), ballot, "round ends: %s",
+                      end_names[end]);
 
     /* A value that a done round has superseded is deleted together with the record of that. */
     if (written || (prunes && i && i->done > ballot))
@@ -234,12 +237,14 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
             prune_write->predates_ring_change = true;
             repl->paxos->older_prune_writes++;
         }
+        repli_instance_set_state(
+            repl, i, i->state == REPLI_VALUE_WRITTEN ? REPLI_VALUE_PRUNED : REPLI_VALUE_NONE);
         base_shared_release(i->value);
         i->value = NULL;
         i->value_bytes = (struct base_slice){0};
         i->mutation_len = 0;
         i->accepted = 0;
-        repli_instance_mark_decided(repl, i);
+        repli_paxos_resume_reads(repl, &i->reads);
     }
 
     i->busy--;

@@ -20,7 +20,6 @@
  * exists. The loss then becomes a fence on the partition's own table, which only `scrub` lifts. */
 #include <stdlib.h>
 
-#include "base/log.h"
 #include "model/schema/system_keyspaces.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
@@ -31,13 +30,20 @@
 #define POLL_NS UINT64_C(250000000)
 #define STATUS_LEN (1 + 8 + 8)
 
-/* What a recovering acceptor knows about another member. The steps are those listed above. */
+/* The last of the steps above that another member has passed. It never decreases. A new loss of
+ * state discards all peers, and thus starts again at step 1. */
+enum progress {
+    PROGRESS_NONE,
+    PROGRESS_RESPONDED, /* step 2: `floor` is at least its highest ballot */
+    PROGRESS_RECOVERED, /* step 3: it holds no value from before `quiet_ns` */
+};
+
+/* What a recovering acceptor knows about another member. */
 struct peer {
     struct repli_call call;
     struct peer *next;
     struct base_uuid host_id;
-    bool has_responded; /* step 2 */
-    bool is_recovered;  /* step 3 */
+    enum progress progress;
     bool is_recovering; /* it abstains too */
 };
 
@@ -148,10 +154,16 @@ static void record_status(struct repl *repl, struct peer *peer, uint64_t request
                           uint64_t ballot, uint64_t age_ns)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    if (!peer->has_responded && ballot > subsystem->floor)
+    if (peer->progress == PROGRESS_NONE && ballot > subsystem->floor)
         subsystem->floor = ballot;
-    peer->has_responded = true;
-    peer->is_recovered |= age_ns <= requested_ns - subsystem->recovery->quiet_ns;
+
+    if (age_ns <= requested_ns - subsystem->recovery->quiet_ns)
+        peer->progress = PROGRESS_RECOVERED;
+    else if (peer->progress == PROGRESS_NONE)
+        peer->progress = PROGRESS_RESPONDED;
+    base_trace(repl->ports.log, "lost state: member %d has passed step %d",
+               ring_member_find(repl->ring, peer->host_id),
+               peer->progress == PROGRESS_RECOVERED ? 3 : 2);
 }
 
 static void on_status_response(struct repl *repl, struct repli_call *call, int rc,
@@ -179,11 +191,10 @@ static bool poll_member(struct repl *repl, struct repli_paxos_recovery *r, size_
             (struct peer){.call.done = on_status_response, .next = r->peers, .host_id = to.host_id};
         r->peers = peer;
     }
-    if (!peer || peer->call.pending || !repl_is_alive(repl, to.host_id))
-        return peer && peer->is_recovered;
-    repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
-                     (struct base_slice){0}, repl->config.read_timeout_ns);
-    return peer->is_recovered;
+    if (peer && !peer->call.pending && repl_is_alive(repl, to.host_id))
+        repli_call_start(repl, &peer->call, to, REPL_LANE_POINT, REPL_VERB_PAXOS_STATUS,
+                         (struct base_slice){0}, repl->config.read_timeout_ns);
+    return peer && peer->progress == PROGRESS_RECOVERED;
 }
 
 /* Completes rewrite_reservation(). Releases the fences (ranges marked as possibly lost) of the
@@ -340,9 +351,6 @@ bool repli_paxos_find_unfenced_loss(struct repl *repl, struct repl_fence *out)
 
 /* What the acceptor may do. */
 
-/* How far other replicas have come: not yet through step 2, through step 2, or through step 3. */
-enum progress { PROGRESS_NONE, PROGRESS_RESPONDED, PROGRESS_RECOVERED };
-
 /* Returns the step that all other replicas of the range have passed. */
 static enum progress get_range_progress(const struct repl *repl, const struct ring_range *range)
 {
@@ -352,10 +360,9 @@ static enum progress get_range_progress(const struct repl *repl, const struct ri
         if (repli_is_self(repl, host_id))
             continue;
         const struct peer *peer = find_peer(repl->paxos->recovery, host_id);
-        if (!peer || !peer->has_responded)
+        if (!peer)
             return PROGRESS_NONE;
-        if (!peer->is_recovered)
-            least = PROGRESS_RESPONDED;
+        least = peer->progress < least ? peer->progress : least;
     }
     return least;
 }
@@ -444,7 +451,7 @@ bool repli_paxos_awaits_live_members(const struct repl *repl)
         const struct base_uuid host_id = repl->ring->members[i].host_id;
         const struct peer *peer = find_peer(r, host_id);
         if (!repli_is_self(repl, host_id) && repl_is_alive(repl, host_id) &&
-            !(peer && peer->is_recovered))
+            !(peer && peer->progress == PROGRESS_RECOVERED))
             return true;
     }
     return false;

@@ -1,5 +1,6 @@
 /* The requests of the Paxos acceptor: admission, decoding and responses. A request comes from a
  * peer or from a proposer on this node, and both get the same response. acceptor.c decides on it. */
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "model/row/condition.h"
@@ -14,6 +15,23 @@
  * is valid, and all later ones follow it. This limit leaves room for them. */
 #define BALLOT_MAX (INT64_MAX / 2)
 #define REQUEST_OVERHEAD_BYTES 1024u
+
+#define TRACE(repl, request, format, ...)                                                          \
+    REPLI_PAXOS_TRACE(repl, (request)->table_id, (request)->token, (request)->ballot,              \
+                      "%s: " format, repli_verb_name((request)->verb), __VA_ARGS__)
+
+void repli_request_set_phase(struct repl *repl, struct repli_paxos_request *request,
+                             enum repli_request_phase phase, const char *reason)
+{
+    static const char *const names[] = {"new",        "awaits lease",    "awaits reservation",
+                                        "reads rows", "reads summary",   "reads done ballot",
+                                        "syncs",      "awaits catch-up", "stores"};
+    TRACE(repl, request, "%s -> %s: %s", names[request->phase], names[phase], reason);
+
+    BASE_ASSERT(request->accept == (phase >= REQUEST_AWAITS_CATCH_UP));
+    BASE_ASSERT(phase > request->phase || request->phase <= REQUEST_AWAITS_RESERVATION);
+    request->phase = phase;
+}
 
 /* Responses. */
 
@@ -69,11 +87,17 @@ static void send_response(struct repl *repl, struct repli_paxos_request *request
 void repli_request_fail(struct repl *repl, struct repli_paxos_request *request, int rc,
                         const char *text)
 {
+    TRACE(repl, request, "%s: %s", base_err_describe(rc), text);
     send_response(repl, request, rc, (struct base_slice){0}, text);
 }
 
-void repli_request_respond(struct repl *repl, struct repli_paxos_request *request)
+void repli_request_respond(struct repl *repl, struct repli_paxos_request *request,
+                           const char *reason)
 {
+    const struct repli_instance *i = request->instance;
+    TRACE(repl, request, "%s: %s (promised %" PRIu64 ", accepted %" PRIu64 ", done %" PRIu64 ")",
+          repli_promise_describe(&request->promise), reason, i->promised, i->accepted, i->done);
+
     struct base_buf body;
     base_buf_init(&body, SIZE_MAX / 2);
     int rc = repli_promise_put(&body, &request->promise);
@@ -82,10 +106,11 @@ void repli_request_respond(struct repl *repl, struct repli_paxos_request *reques
     base_buf_fini(&body);
 }
 
-void repli_request_reject(struct repl *repl, struct repli_paxos_request *request, uint64_t promised)
+void repli_request_reject(struct repl *repl, struct repli_paxos_request *request, uint64_t promised,
+                          const char *reason)
 {
     request->promise = (struct repli_promise){.ballot = promised};
-    repli_request_respond(repl, request);
+    repli_request_respond(repl, request, reason);
 }
 
 /* Decoding. */
@@ -130,13 +155,13 @@ int repli_request_decode(struct repl *repl, struct repli_paxos_request *request,
                           : decode_prepare(request, &in)))
         return base_err_set(err, BASE_E_CORRUPT, "malformed message");
 
-    const struct base_uuid table_id =
-        request->accept ? request->value.table_id : request->footprint.table_id;
+    request->table_id = request->accept ? request->value.table_id : request->footprint.table_id;
     const struct base_slice pkey = request->accept ? request->value.pkey : request->footprint.pkey;
-    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
+    const struct model_table *table = model_schema_table_by_id(repl->schema, request->table_id);
     if (!table)
         return base_err_set(err, BASE_E_NOTFOUND, "the table was dropped");
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
+    request->token = model_token_get(pkey.data);
 
     if (request->epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
@@ -146,7 +171,7 @@ int repli_request_decode(struct repl *repl, struct repli_paxos_request *request,
     if (request->verb != REPL_VERB_PAXOS_ACCEPT && request->epoch < table->truncated_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "the table was truncated after the request was planned");
-    if (!repli_owns(repl, keyspace, model_token_get(pkey.data)))
+    if (!repli_owns(repl, keyspace, request->token))
         return base_err_set(err, BASE_E_STALE, "this node is not a replica of the partition");
 
     if (request->read_spec.len && !request->has_reads)
@@ -158,7 +183,7 @@ int repli_request_decode(struct repl *repl, struct repli_paxos_request *request,
 
     if (request->instance)
         return BASE_OK;
-    request->instance = repli_instance_find_or_create(repl, &table_id, pkey);
+    request->instance = repli_instance_find_or_create(repl, &request->table_id, pkey);
     if (!request->instance)
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many conditional writes are in flight on this node");

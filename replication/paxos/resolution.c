@@ -39,6 +39,7 @@ static void require_each_dc(struct repl *repl, struct repli_round *r)
 
 void repli_txn_begin_resolution(struct repli_txn *t)
 {
+    BASE_ASSERT(t->effect == REPLI_EFFECT_POSSIBLE);
     if (!repli_txn_plan(t))
         return;
     if (may_miss_local_resolver(t))
@@ -54,9 +55,8 @@ void repli_txn_begin_resolution(struct repli_txn *t)
  * acceptor has already written the part to its table. */
 static int classify_promises(struct repli_txn *t, struct repli_part *part, bool *is_written)
 {
-    uint64_t done;
     struct repli_value value;
-    const struct repli_vote *last = repli_round_find_accepted(&part->round, &done);
+    const struct repli_vote *last = repli_round_find_accepted(&part->round);
     part->found = FOUND_NOTHING;
     part->holds_own_value = !last;
     part->value = (struct base_slice){0};
@@ -97,9 +97,8 @@ static bool is_resolution_conclusive(struct repl *repl, struct repli_txn *t)
 
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
         struct repli_round *r = &part->round;
-        uint64_t done;
-        (void)repli_round_find_accepted(r, &done);
-        if ((r->found <= part->proposed_ballot && done < part->proposed_ballot) ||
+        (void)repli_round_find_accepted(r);
+        if ((r->found_accepted <= part->proposed_ballot && r->found_done < part->proposed_ballot) ||
             (do_promises_count &&
              repli_round_is_met(repl, r, &r->serial, has_promised_no_resolver)))
             return true;
@@ -114,11 +113,12 @@ static void finish_abort(struct repli_txn *t)
     repli_txn_release(t, true);
     if (!t->client) {
         repli_txn_end(t, BASE_OK);
-    } else if (t->is_aborted || t->is_conclusive) {
-        t->may_be_accepted = t->is_aborted = false;
+    } else if (t->verdict == VERDICT_RETRY) {
+        t->effect = REPLI_EFFECT_NONE;
+        t->has_unsent_part = false;
         repli_txn_retry(t, 0);
     } else {
-        t->is_final = true;
+        t->effect = REPLI_EFFECT_FINAL;
         repli_txn_fail(t, BASE_E_UNKNOWN,
                        "interrupted by a concurrent write or a change of replicas");
     }
@@ -159,14 +159,16 @@ static void rule_out_missing_parts(struct repli_txn *t)
         return;
     }
 
-    t->is_committed = parts == t->part_count || is_written;
-    t->is_conclusive = t->client && is_resolution_conclusive(t->repl, t);
-    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
-        struct repli_part *part = &t->parts[i];
-        part->is_contacted = part->found != FOUND_PART;
-        if (part->is_contacted && part->holds_own_value && part->found == FOUND_NOTHING)
-            rc = put_abort_record(t, part);
-    }
+    if (parts == t->part_count || is_written)
+        t->verdict = VERDICT_COMMIT;
+    else if (t->client && (t->has_unsent_part || is_resolution_conclusive(t->repl, t)))
+        t->verdict = VERDICT_RETRY;
+    else
+        t->verdict = VERDICT_ABORT;
+
+    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
+        if (t->parts[i].found == FOUND_NOTHING && t->parts[i].holds_own_value)
+            rc = put_abort_record(t, &t->parts[i]);
 
     if (rc == BASE_OK)
         repli_txn_enter(t, PHASE_ABORT_MISSING);
@@ -179,14 +181,12 @@ static void rule_out_missing_parts(struct repli_txn *t)
 static void commit_or_abort(struct repli_txn *t)
 {
     int rc = BASE_OK;
-    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
-        t->parts[i].is_contacted = t->parts[i].found == FOUND_PART;
-        if (t->parts[i].is_contacted && !t->is_committed)
+    for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++)
+        if (t->parts[i].found == FOUND_PART && t->verdict != VERDICT_COMMIT)
             rc = put_abort_record(t, &t->parts[i]);
-    }
 
     if (rc == BASE_OK)
-        repli_txn_enter(t, t->is_committed ? PHASE_REACCEPT : PHASE_ABORT_REST);
+        repli_txn_enter(t, t->verdict == VERDICT_COMMIT ? PHASE_REACCEPT : PHASE_ABORT_REST);
     else
         repli_txn_fail(t, rc, "out of memory");
 }
@@ -249,7 +249,7 @@ static void start_resolver(struct repl *repl, const struct repli_value *value, b
     t->total = value->partition_count;
     t->has_all = !value->is_linked;
     t->is_local = is_local;
-    t->may_be_accepted = true;
+    t->effect = REPLI_EFFECT_POSSIBLE;
     if (add_listed_parts(t, value) != BASE_OK ||
         (value->is_linked && add_linked_parts(t, value) != BASE_OK)) {
         repli_txn_end(t, BASE_OK);

@@ -138,6 +138,17 @@ bool repli_round_lacks_space(struct repl *repl, struct repli_round *r, struct re
     return true;
 }
 
+/* A read has no ballot, so it cannot rule out a value that only a minority has accepted. Only a
+ * later chosen round does (decision 27). */
+const char *repli_effect_describe(enum repli_effect effect)
+{
+    if (effect == REPLI_EFFECT_POSSIBLE)
+        return "it may still take effect, even after a read, until a later conditional write or "
+               "transaction has changed the partition";
+    return effect == REPLI_EFFECT_FINAL ? "it may have taken effect; read at SERIAL to check"
+                                        : "nothing was written";
+}
+
 const char *repli_round_advise(const struct repl *repl, const struct repli_round *r, int rc,
                                bool needs_serial)
 {
@@ -246,7 +257,7 @@ bool repli_vote_may_agree(const struct repli_vote *vote)
 bool repli_vote_written(const struct repli_vote *vote)
 {
     return vote->state == REPLI_VOTE_AGREED && vote->promise.written &&
-           vote->promise.accepted == vote->of->found;
+           vote->promise.accepted == vote->of->found_accepted;
 }
 
 /* Counts the votes that `counts` selects among the replicas in `replica_set`, which is the range's
@@ -366,20 +377,20 @@ bool repli_round_must_write_first(const struct repl *repl, const struct repli_ro
     return set_needs_all(repl, r, &move->from) || set_needs_all(repl, r, &move->to);
 }
 
-const struct repli_vote *repli_round_find_accepted(struct repli_round *r, uint64_t *done)
+const struct repli_vote *repli_round_find_accepted(struct repli_round *r)
 {
     const struct repli_vote *last = NULL;
-    *done = 0;
+    r->found_done = 0;
     for (size_t i = 0; i < r->vote_count; i++) {
         const struct repli_vote *vote = &r->votes[i];
         if (vote->state != REPLI_VOTE_AGREED)
             continue;
-        *done = vote->promise.done > *done ? vote->promise.done : *done;
+        r->found_done = vote->promise.done > r->found_done ? vote->promise.done : r->found_done;
         if (vote->promise.accepted && (!last || vote->promise.accepted > last->promise.accepted))
             last = vote;
     }
-    r->found = last ? last->promise.accepted : 0;
-    return r->found > *done ? last : NULL;
+    r->found_accepted = last ? last->promise.accepted : 0;
+    return r->found_accepted > r->found_done ? last : NULL;
 }
 
 /* Sending requests. */
@@ -409,6 +420,9 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
                   : vote->promise.agreed    ? REPLI_VOTE_AGREED
                   : vote->promise.rows_only ? REPLI_VOTE_ROWS_ONLY
                                             : REPLI_VOTE_REFUSED;
+    REPLI_ROUND_TRACE(repl, r, "member %u: %s", vote->member,
+                      rc != BASE_OK ? base_err_describe(rc)
+                                    : repli_promise_describe(&vote->promise));
 
     if (r->has_rows && body.len > 0 && (rc != BASE_OK || repli_vote_has_rows(vote)))
         repli_note_response_size(

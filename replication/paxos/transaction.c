@@ -16,7 +16,7 @@
  *     The ballots of the partitions need not be the same.
  *  2. A part is replaced only when the transaction is durable on majorities everywhere, or can no
  *     longer commit. So a missing part proves that the others need not be written. The client's
- *     transaction counts as aborted only if that is certain (`is_aborted`).
+ *     transaction counts as aborted only if that is certain (VERDICT_RETRY).
  *  3. Partitions that are only read have parts too. Otherwise the rows read could change before the
  *     other parts are accepted. If nothing is written, it is enough that all promises still stand.
  *  4. Mutations get the time of the commit and are raised above what they overwrite on a majority
@@ -46,6 +46,33 @@
 /* A transaction that starts so soon after the previous commit belongs to a series. */
 #define SERIES_GAP_NS UINT64_C(2000000)
 
+/* The allowed transitions. Until it has committed, a transaction may also go from any phase to
+ * PHASE_WAITING, in which it starts again or ends. */
+static const struct repli_phase phases[] = {
+    [PHASE_WAITING] = {"waiting", REPLI_TO(PHASE_PREPARE) | REPLI_TO(PHASE_RESOLVE)},
+    [PHASE_PREPARE] = {"prepare",
+                       REPLI_TO(PHASE_ACCEPT) | REPLI_TO(PHASE_CONFIRM) | REPLI_TO(PHASE_PAUSED)},
+    [PHASE_CONFIRM] = {"confirm", REPLI_TO(PHASE_PAUSED)},
+    [PHASE_PAUSED] = {"paused", REPLI_TO(PHASE_PREPARE)},
+    [PHASE_ACCEPT] = {"accept", REPLI_TO(PHASE_COMMITTED) | REPLI_TO(PHASE_RESOLVE)},
+    [PHASE_RESOLVE] = {"resolve", REPLI_TO(PHASE_ABORT_MISSING)},
+    [PHASE_ABORT_MISSING] = {"abort missing",
+                             REPLI_TO(PHASE_REACCEPT) | REPLI_TO(PHASE_ABORT_REST)},
+    [PHASE_REACCEPT] = {"reaccept", REPLI_TO(PHASE_COMMITTED)},
+    [PHASE_ABORT_REST] = {"abort rest", 0},
+    [PHASE_COMMITTED] = {"committed", 0},
+};
+
+void repli_txn_set_phase(struct repli_txn *t, enum repli_txn_phase phase)
+{
+    base_trace(t->repl->ports.log, "transaction %08x, ballot %llu: %s -> %s",
+               base_get_be32(t->id.bytes), (unsigned long long)t->ballot, phases[t->phase].name,
+               phases[phase].name);
+    BASE_ASSERT(phase == PHASE_WAITING ? t->phase != PHASE_COMMITTED
+                                       : phases[t->phase].next & REPLI_TO(phase));
+    t->phase = phase;
+}
+
 /* Completion. */
 
 /* Disarms the timers and removes the transaction from the list of those in progress. */
@@ -54,11 +81,7 @@ static void unlist_transaction(struct repl *repl, struct repli_txn *t)
     repli_timer_disarm(repl, &t->deadline);
     repli_timer_disarm(repl, &t->retry_timer);
     repli_timer_disarm(repl, &t->split_timer);
-    if (!t->is_listed)
-        return;
-
     LIST_REMOVE(t, link);
-    t->is_listed = false;
     repl->paxos->transaction_count--;
 }
 
@@ -68,12 +91,12 @@ static void leave_queues(struct repli_txn *t)
         repli_contention_queue_leave(t->repl, &t->parts[i].round);
 }
 
-/* Cancels the requests of the current phase. */
-static void stop_rounds(struct repli_txn *t)
+/* Cancels the requests of the current phase, and enters one that counts no votes. */
+static void stop_rounds(struct repli_txn *t, enum repli_txn_phase phase)
 {
     for (size_t i = 0; i < t->part_count; i++)
         repli_round_stop(t->repl, &t->parts[i].round);
-    t->phase = PHASE_WAITING;
+    repli_txn_set_phase(t, phase);
 }
 
 static void transaction_free(struct repl *repl, struct repli_txn *t)
@@ -82,7 +105,8 @@ static void transaction_free(struct repl *repl, struct repli_txn *t)
         repl_count_write(repl, BASE_OK, true, t->uncounted_ns);
 
     BASE_ASSERT(!t->client);
-    unlist_transaction(repl, t);
+    if (t->phase != PHASE_COMMITTED)
+        unlist_transaction(repl, t);
     for (size_t i = 0; i < t->part_count; i++)
         repli_round_close(repl, &t->parts[i].round);
 
@@ -129,7 +153,7 @@ void repli_txn_respond(struct repli_txn *t, int rc)
 
 void repli_txn_end(struct repli_txn *t, int rc)
 {
-    stop_rounds(t);
+    stop_rounds(t, PHASE_WAITING);
     leave_queues(t);
     repli_txn_respond(t, rc);
     transaction_free(t->repl, t);
@@ -137,7 +161,7 @@ void repli_txn_end(struct repli_txn *t, int rc)
 
 void repli_txn_fail(struct repli_txn *t, int rc, const char *text)
 {
-    if (t->may_be_accepted && rc != BASE_E_CLOSED && rc != BASE_E_TIMEOUT)
+    if (t->effect != REPLI_EFFECT_NONE && rc != BASE_E_CLOSED && rc != BASE_E_TIMEOUT)
         rc = BASE_E_UNKNOWN;
 
     const size_t len = strlen(text);
@@ -151,12 +175,9 @@ void repli_txn_fail(struct repli_txn *t, int rc, const char *text)
         (void)base_err_set(&t->client->outcome.err, rc, "%s", text);
     else if (t->client)
         (void)base_err_set(&t->client->outcome.err, rc, "transaction: %.*s; %s%s",
-                           (int)(len - has_period), text,
-                           !t->may_be_accepted ? "nothing was written"
-                           : t->is_final       ? REPLI_OUTCOME_FINAL
-                                               : REPLI_OUTCOME_OPEN,
-                           advice);
+                           (int)(len - has_period), text, repli_effect_describe(t->effect), advice);
 
+    base_trace(t->repl->ports.log, "transaction %08x fails: %s", base_get_be32(t->id.bytes), text);
     repli_txn_release(t, false);
     repli_txn_end(t, rc);
 }
@@ -169,7 +190,7 @@ static bool fail_if_cut_off(struct repli_txn *t)
         if (!repli_round_is_cut_off(t->repl, &t->parts[i].round, &t->client->outcome))
             continue;
 
-        repli_txn_fail(t, t->may_be_accepted ? BASE_E_TIMEOUT : BASE_E_UNAVAILABLE,
+        repli_txn_fail(t, t->effect != REPLI_EFFECT_NONE ? BASE_E_TIMEOUT : BASE_E_UNAVAILABLE,
                        "Cannot achieve consistency level SERIAL: too few replicas respond");
         return true;
     }
@@ -196,7 +217,7 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
         arm_deadline(t);
     else if (t->memory.is_waiting)
         repli_txn_fail(t, BASE_E_OVERLOADED, REPLI_NO_READ_MEMORY);
-    else if (t->client && t->client->spec->wait_ns && !t->may_be_accepted)
+    else if (t->client && t->client->spec->wait_ns && t->effect == REPLI_EFFECT_NONE)
         repli_txn_fail(t, BASE_E_BUSY, "timed out waiting for other writers or for the replicas");
     else
         repli_txn_fail(t, BASE_E_TIMEOUT, "timed out waiting for the replicas to agree");
@@ -209,12 +230,12 @@ static void on_retry(struct repl *repl, struct repli_timer *timer)
 
     /* A contention queue also calls a transaction that has stopped waiting for it. */
     if (t->phase == PHASE_WAITING)
-        (t->may_be_accepted ? repli_txn_begin_resolution : repli_txn_begin_attempt)(t);
+        (t->effect != REPLI_EFFECT_NONE ? repli_txn_begin_resolution : repli_txn_begin_attempt)(t);
 }
 
 void repli_txn_retry(struct repli_txn *t, uint64_t after_ns)
 {
-    stop_rounds(t);
+    stop_rounds(t, PHASE_WAITING);
     for (size_t i = 0; i < t->part_count; i++)
         t->parts[i].is_held = false;
     t->is_renewed = false;
@@ -235,8 +256,8 @@ struct commit_write {
 
 static void release_transaction(struct repl *repl, struct repli_txn *t)
 {
-    BASE_ASSERT(t->busy > 0 && !t->is_listed);
-    if (--t->busy == 0)
+    BASE_ASSERT(t->phase == PHASE_COMMITTED && t->references > 0);
+    if (--t->references == 0)
         transaction_free(repl, t);
 }
 
@@ -358,7 +379,7 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
         w->base.write.timeout_ns =
             t->deadline_ns > repli_now(repl) ? t->deadline_ns - repli_now(repl) : 1;
     w->base.write.has_twin = at_level && t->is_being_written;
-    t->busy++;
+    t->references++;
     t->is_being_written = at_level
                               ? repli_level_write_start(repl, &w->base, must_sync)
                               : repli_write_start_committed(repl, &w->base.write, &w->base.sync);
@@ -370,7 +391,7 @@ static void commit(struct repl *repl, struct repli_txn *t)
 {
     BASE_ASSERT(t->open_bytes == 0 && t->next_part == t->part_count); /* invariant 1 */
     repli_txn_pause_point(t, "transaction-accepted");
-    stop_rounds(t);
+    stop_rounds(t, PHASE_COMMITTED);
     leave_queues(t);
     unlist_transaction(repl, t);
 
@@ -379,7 +400,7 @@ static void commit(struct repl *repl, struct repli_txn *t)
         t->client->is_in_series = t->is_in_series;
     repl->paxos->series_until_ns = repli_now(repl) + SERIES_GAP_NS;
 
-    t->busy++;
+    t->references++;
     const bool writes_once = t->client && is_majority_the_level(repl, t);
     const bool is_majority_first = writes_once || repl->has_several_dcs; /* it is then the twin */
     int rc = is_majority_first ? write_parts(repl, t, false, writes_once) : BASE_OK;
@@ -511,6 +532,7 @@ static void choose_ballot(struct repli_txn *t, struct repli_part *part)
 static int send_request(struct repl *repl, struct repli_txn *t, struct repli_part *part)
 {
     struct repli_round *r = &part->round;
+    BASE_ASSERT(part->state == PART_DUE);
     if (is_preparing(t) && !part->is_held)
         choose_ballot(t, part);
 
@@ -519,7 +541,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     const uint64_t limit_ns = repli_precise_now(repl) + t->timeout_ns;
     r->deadline_ns = waits || t->deadline_ns < limit_ns ? t->deadline_ns : limit_ns;
     part->sent_ns = repli_now(repl);
-    part->is_pending = true;
+    part->state = PART_PENDING;
     if (!is_preparing(t) && t->phase != PHASE_CONFIRM)
         return repli_round_send_value(repl, r, REPL_VERB_PAXOS_ACCEPT, part->value);
 
@@ -551,7 +573,7 @@ static struct repli_part *take_next_part(struct repli_txn *t)
         return part;
     }
 
-    while (t->next_part < t->part_count && !t->parts[t->next_part].is_contacted)
+    while (t->next_part < t->part_count && t->parts[t->next_part].state == PART_SKIPPED)
         t->next_part++;
     if (t->next_part == t->part_count || t->open_bytes >= OPEN_BYTES_MAX)
         return NULL;
@@ -567,13 +589,13 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
         repli_txn_fail(t, BASE_E_LIMIT, REPLI_PAXOS_READ_TOO_LARGE);
         return;
     }
-    if (t->phase == PHASE_PREPARE && t->client && !t->may_be_accepted &&
+    if (t->phase == PHASE_PREPARE && t->client && t->effect == REPLI_EFFECT_NONE &&
         repli_round_lacks_space(repl, r, &t->client->outcome)) {
         repli_txn_fail(t, BASE_E_NOSPACE, REPLI_NO_SPACE);
         return;
     }
     if (t->phase == PHASE_ACCEPT) {
-        t->is_aborted = t->next_part < t->part_count; /* nobody can have the last part */
+        t->has_unsent_part = t->next_part < t->part_count;
         repli_txn_begin_resolution(t);
         return;
     }
@@ -585,7 +607,7 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
     /* Two large transactions would keep displacing each other if the loser came back at once. */
     const bool is_outranked = t->insists && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) > 0;
     const bool is_outbid = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !is_outranked &&
-                           !r->outdated && !t->may_be_accepted;
+                           !r->outdated && t->effect == REPLI_EFFECT_NONE;
     const uint64_t delay_ns =
         REPLI_TXN_RETRY_NS + (is_outranked ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
 
@@ -596,13 +618,13 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
 static void advance(struct repl *repl, struct repli_txn *t)
 {
     int rc = BASE_OK;
-    if (t->busy)
+    if (t->is_sending)
         return;
 
-    t->busy++;
+    t->is_sending = true;
     for (struct repli_part *part; rc == BASE_OK && !t->failed && (part = take_next_part(t));)
         rc = send_request(repl, t, part);
-    t->busy--;
+    t->is_sending = false;
 
     if (rc != BASE_OK)
         repli_txn_fail(t, rc, "out of memory");
@@ -622,14 +644,14 @@ static void advance(struct repl *repl, struct repli_txn *t)
 
 static bool is_counting_votes(const struct repli_txn *t)
 {
-    return t->phase != PHASE_WAITING && t->phase != PHASE_PAUSED;
+    return t->phase != PHASE_WAITING && t->phase != PHASE_PAUSED && t->phase != PHASE_COMMITTED;
 }
 
 /* Returns whether a majority has voted but not agreed, so that the result depends on a replica that
  * may never respond. */
 static bool is_split(const struct repl *repl, const struct repli_part *part)
 {
-    return part->is_pending &&
+    return part->state == PART_PENDING &&
            repli_round_is_met(repl, &part->round, &part->round.serial, repli_vote_is_cast);
 }
 
@@ -657,6 +679,7 @@ static bool may_insist(const struct repli_txn *t, const struct repli_part *part)
 
 static void repeat_request(struct repli_txn *t, struct repli_part *part)
 {
+    part->state = PART_DUE;
     part->repetitions++;
     part->next_repeated = t->repeated;
     t->repeated = part;
@@ -667,7 +690,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
 {
     struct repli_part *part = BASE_CONTAINER(r, struct repli_part, round);
     struct repli_txn *t = part->of;
-    if (!is_counting_votes(t) || !part->is_pending)
+    if (!is_counting_votes(t) || part->state != PART_PENDING)
         return;
 
     /* A new promise is cheap to ask for again. Other requests give the last replica some time. */
@@ -682,35 +705,43 @@ static void on_response(struct repl *repl, struct repli_round *r)
         return;
     }
 
-    part->is_pending = false;
     if (is_agreed && t->phase == PHASE_PREPARE && !part->is_held &&
         repli_now(repl) - part->sent_ns > t->timeout_ns) {
         part->is_held = true; /* invariant 7 */
         repeat_request(t, part);
     } else if (is_agreed) {
+        part->state = PART_AGREED;
         part->agreed_ns = repli_now(repl);
         t->open_bytes -= get_request_size(t, part);
     } else if (may_insist(t, part)) {
         repeat_request(t, part);
     } else {
+        part->state = PART_FAILED;
         t->failed = part;
     }
     advance(repl, t);
 }
 
+/* Returns whether the current phase sends a request to the part's partition. */
+static bool is_concerned(const struct repli_txn *t, const struct repli_part *part)
+{
+    if (t->phase == PHASE_REACCEPT || t->phase == PHASE_ABORT_REST)
+        return part->found == FOUND_PART;
+    return t->phase != PHASE_ABORT_MISSING || part->found != FOUND_PART;
+}
+
 void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
 {
     struct repl *repl = t->repl;
-    t->phase = phase;
+    repli_txn_set_phase(t, phase);
     t->next_part = t->open_bytes = 0;
     t->repeated = t->failed = NULL;
     repli_timer_disarm(repl, &t->split_timer);
 
     const bool proposes = !is_preparing(t) && phase != PHASE_CONFIRM;
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
-        part->is_contacted |= !proposes;
+        part->state = is_concerned(t, part) ? PART_DUE : PART_SKIPPED;
         part->is_held &= phase == PHASE_PREPARE;
-        part->is_pending = false;
         part->repetitions = 0;
     }
 
@@ -718,7 +749,8 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
     const uint64_t end_ns = repli_precise_now(repl) + t->timeout_ns + get_extra_time_ns(t);
     if (proposes && repli_now(repl) <= t->propose_by_ns && t->deadline_ns < end_ns)
         t->deadline_ns = end_ns;
-    t->may_be_accepted |= proposes;
+    if (proposes)
+        t->effect = REPLI_EFFECT_POSSIBLE;
 
     if (phase == PHASE_PREPARE)
         t->since_us = repli_date_write(repl, NULL, repl->ports.timestamp(repl->ports.ctx));
@@ -736,6 +768,9 @@ struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
         return NULL;
 
     t->repl = repl;
+    LIST_INSERT_HEAD(&subsystem->transactions, t, link);
+    subsystem->transaction_count++;
+
     base_arena_init(&t->arena);
     t->parts = base_arena_zalloc(&t->arena, capacity * sizeof *t->parts);
     t->partitions = base_arena_zalloc(&t->arena, capacity * sizeof *t->partitions);
@@ -748,26 +783,22 @@ struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
     t->deadline.fired = on_deadline;
     t->retry_timer.fired = on_retry;
     t->split_timer.fired = on_split_timer;
-    LIST_INSERT_HEAD(&subsystem->transactions, t, link);
-    t->is_listed = true;
-    subsystem->transaction_count++;
     return t;
 }
 
 int repli_txn_add_part(struct repli_txn *t, struct model_transaction_partition partition)
 {
     const size_t index = t->part_count;
-    struct base_buf empty_mutation;
+    struct base_slice empty_mutation;
     BASE_TRY(base_arena_copy(&t->arena, partition.pkey, &partition.pkey));
-    base_buf_init_in_arena(&empty_mutation, &t->arena, SIZE_MAX / 2);
-    BASE_TRY(model_mutation_put(&empty_mutation, partition.table_id, partition.pkey,
-                                MODEL_DELETION_NONE, (struct base_slice){0}, NULL, 0, NULL, 0));
+    BASE_TRY(
+        repli_make_empty_mutation(&t->arena, partition.table_id, partition.pkey, &empty_mutation));
 
     const bool is_head =
         index == 0 || !base_uuid_equal(t->partitions[index - 1].table_id, partition.table_id);
     t->parts[index] = (struct repli_part){.of = t,
                                           .head = is_head ? index : t->parts[index - 1].head,
-                                          .empty_mutation = base_buf_view(&empty_mutation),
+                                          .empty_mutation = empty_mutation,
                                           .round = {.table_id = partition.table_id,
                                                     .pkey = partition.pkey,
                                                     .memory = &t->memory,

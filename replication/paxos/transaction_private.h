@@ -11,8 +11,9 @@
 
 #define REPLI_TXN_RETRY_NS (UINT64_C(5) * 1000000u)
 
+/* transaction.c lists the allowed transitions. */
 enum repli_txn_phase {
-    PHASE_WAITING,       /* no votes are expected: a retry or the commit is pending */
+    PHASE_WAITING,       /* for a retry, for memory, or for its turn in the contention queues */
     PHASE_PREPARE,       /* collect promises and rows for a client */
     PHASE_CONFIRM,       /* read-only: check that the promises still stand */
     PHASE_PAUSED,        /* the promises are kept for the client's next transaction */
@@ -21,6 +22,24 @@ enum repli_txn_phase {
     PHASE_ABORT_MISSING, /* resolution: the partitions without a part accept a later value */
     PHASE_REACCEPT,      /* then either the others accept their parts again, which are written, */
     PHASE_ABORT_REST,    /* or they accept an abort record */
+    PHASE_COMMITTED, /* the mutations are being written, and the last write frees the transaction */
+};
+
+/* The progress of one partition in the current phase. A part that is not skipped goes from DUE to
+ * PENDING, and then to AGREED, to FAILED, or back to DUE if its request must be repeated. */
+enum repli_part_state {
+    PART_SKIPPED, /* the phase does not concern it */
+    PART_DUE,     /* its request has yet to be sent */
+    PART_PENDING, /* its votes are being counted */
+    PART_AGREED,  /* a majority has promised or accepted */
+    PART_FAILED,  /* it cannot get a majority */
+};
+
+/* What a resolution concludes from the promises of PHASE_RESOLVE. */
+enum repli_verdict {
+    VERDICT_COMMIT, /* all parts were found, or a written one */
+    VERDICT_RETRY, /* abort, and start again: the client's transaction certainly has not committed */
+    VERDICT_ABORT, /* abort, although another node may have completed the transaction already */
 };
 
 /* What resolution found in a partition: no value of this transaction, its part, or its abort
@@ -46,16 +65,14 @@ struct repli_part {
     struct repli_part *next_repeated; /* in repli_txn.repeated */
     unsigned repetitions;             /* of its request in the current phase */
     enum repli_part_found found;
-    bool is_contacted;    /* it takes part in the current phase */
-    bool is_pending;      /* its votes are being counted */
+    enum repli_part_state state;
     bool is_held;         /* the next PREPARE renews the promise of round.ballot */
     bool holds_own_value; /* the value that it accepts belongs to this transaction */
 };
 
 struct repli_txn {
     struct repl *repl;
-    LIST_ENTRY(repli_txn) link; /* in repli_paxos.transactions while `is_listed` is set */
-    bool is_listed;
+    LIST_ENTRY(repli_txn) link;      /* in repli_paxos.transactions until PHASE_COMMITTED */
     struct repl_transaction *client; /* NULL after the response, or if there is no client */
     struct base_arena arena;
     struct base_uuid id;
@@ -82,18 +99,18 @@ struct repli_txn {
     size_t open_bytes;           /* of the requests that were sent and have no majority yet */
     struct repli_part *repeated; /* the open parts that need another request */
     struct repli_part *failed;   /* a part that cannot get a majority, or NULL */
-    unsigned busy;               /* send loops in progress; after the commit, a reference count */
+    bool is_sending;             /* advance() is sending requests, and must not be re-entered */
+    unsigned references;         /* in PHASE_COMMITTED: commit() and the writes in progress */
 
     unsigned attempts;         /* begun for the client */
     bool has_brief_footprints; /* each names only one row; see put_footprints() */
     bool is_being_written;     /* the latest write of its mutations has started */
     bool is_in_series;         /* it began right after a commit, and no partition is contended */
     bool is_renewed;           /* the current attempt has renewed its promises */
-    bool may_be_accepted;      /* some acceptor may have accepted a part */
-    bool is_final;             /* it has taken effect, or never will */
-    bool is_committed;         /* the current round has found all parts, or a written one */
-    bool is_conclusive;        /* is_resolution_conclusive() in the current round */
-    bool is_aborted;           /* it certainly has not committed, so it may be retried */
+    bool
+        has_unsent_part; /* ACCEPT failed before all parts were sent, so it cannot have committed */
+    enum repli_effect effect;   /* POSSIBLE from the first ACCEPT on, and always for a resolver */
+    enum repli_verdict verdict; /* valid after PHASE_RESOLVE */
 
     uint64_t timeout_ns; /* of a request that does not wait for rivals */
     /* A proposal that begins by `propose_by_ns` postpones the deadline, so that it can finish. */
@@ -133,8 +150,10 @@ void repli_txn_retry(struct repli_txn *t, uint64_t after_ns);
 /* Plans each round that has no current plan, and picks the next ballot. Returns false if a retry
  * was scheduled instead, or if the transaction has failed. */
 BASE_MUST bool repli_txn_plan(struct repli_txn *t);
-/* Enters `phase`. PREPARE goes to all parts, and ACCEPT with their `value` to those that have
- * `is_contacted` set. */
+/* Changes the phase and sends nothing. Asserts that the transition is allowed, and logs it. */
+void repli_txn_set_phase(struct repli_txn *t, enum repli_txn_phase phase);
+/* Enters a phase that counts votes, and sends PREPARE, or ACCEPT with the part's `value`, to the
+ * partitions that the phase concerns. */
 void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase);
 /* Replaces part->value, a mutation, by a part or an abort record. Returns NOMEM on failure. */
 BASE_MUST int repli_txn_describe(struct repli_txn *t, struct repli_part *part, bool is_aborted);

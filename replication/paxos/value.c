@@ -77,3 +77,14 @@ int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, unsig
     }
     return base_buf_end(out);
 }
+
+int repli_make_empty_mutation(struct base_arena *arena, struct base_uuid table_id,
+                              struct base_slice pkey, struct base_slice *out)
+{
+    struct base_buf mutation;
+    base_buf_init_in_arena(&mutation, arena, SIZE_MAX / 2);
+    const int rc = model_mutation_put(&mutation, table_id, pkey, MODEL_DELETION_NONE,
+                                      (struct base_slice){0}, NULL, 0, NULL, 0);
+    *out = base_buf_view(&mutation);
+    return rc;
+}
