@@ -22,14 +22,15 @@
  *  5. A promise grants a lease. A PREPARE with a higher ballot waits for the lease to end or for
  *     the holder's next step, or receives the rows without a promise. A lower ballot is rejected at
  *     once. Only higher ballots wait for lower ones, so there is no deadlock (but see
- *     REPLI_PREPARE_INSISTS).
+ *     REPLI_PREPARE_HOLDS_LEASES).
  *  6. While a mutation is accepted but not written here, reads of its partition wait. A majority
  *     may have accepted it, in which case the client has been notified of success. The reads that
  *     repli_read_skips_paxos_wait() names are exempt.
  *  7. A promise reports a value as written only if that write is durable, because the proposer then
  *     replaces the value with its own.
- *  8. A full disk refuses a value at its PREPARE if that names it, and otherwise at its ACCEPT. It
- *     never refuses a round that only completes earlier values, or the write of an accepted one.
+ *  8. If its disk is full, the acceptor refuses a PREPARE that carries the mutation, or else the
+ *     ACCEPT. It never refuses a round that only completes earlier values, or the write of an
+ *     accepted one.
  *  9. Nothing is promised during the lease of a standing ballot (standing.h), or while such a lease
  *     may exist unknown to this acceptor. The lease is not renewed while a PREPARE waits, or
  *     for an earlier epoch. */
@@ -51,7 +52,8 @@
 #define RESERVE_US UINT64_C(10000000)
 #define RESERVE_STEP_US UINT64_C(500000)
 
-/* Returns the highest ballot that this acceptor has promised, or may have promised and forgotten. */
+/* Returns the highest ballot that this acceptor has promised, or may have promised and
+ * forgotten. */
 static uint64_t get_promised(const struct repl *repl, const struct repli_instance *i)
 {
     return i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor;
@@ -68,8 +70,8 @@ static void reject_as_too_low(struct repl *repl, struct repli_paxos_request *req
 
 /* PREPARE. */
 
-/* Remembers a promise to a resolver, or tells a transaction's own coordinator about such promises
- * (is_resolution_conclusive() in resolution.c). */
+/* Records a promise to the resolver of another node's transaction. A coordinator that resolves its
+ * own receives the highest such ballot instead (is_resolution_conclusive() in resolution.c). */
 static void track_resolvers(struct repl *repl, struct repli_paxos_request *request)
 {
     uint64_t *resolver = &repli_instance_get_slot(repl, request->instance)->resolver;
@@ -103,7 +105,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
             repli_now(repl) +
             repli_paxos_scale(repl, request->lease_ns ? request->lease_ns : REPLI_PAXOS_LEASE_NS);
         i->lease_ns = request->lease_ns;
-        i->lease_rank = request->rank;
+        i->lease_priority = request->priority;
         repli_instance_arm_timer(repl, i);
         request->promise = (struct repli_promise){.agreed = true,
                                                   .done = i->done,
@@ -113,7 +115,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
                                                   .newest_us = MODEL_TS_NONE};
         request->promise.is_partial =
             BASE_UNLIKELY(repl->is_abstaining) && !repli_paxos_may_vote(repl, i, false);
-        if (request->rank == REPLI_RANK_RESOLVER)
+        if (request->priority == REPLI_PRIORITY_RESOLVER)
             track_resolvers(repl, request);
         if (i->accepted)
             rc = base_arena_copy(&request->arena, i->value_bytes, &request->promise.value);
@@ -140,9 +142,11 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
         i->lease_until_ns = 0;
         return;
     }
+
     struct repli_paxos_request **at = &i->waiting_prepares;
     while (*at && (*at)->ballot != ballot)
         at = &(*at)->next;
+
     struct repli_paxos_request *request = *at;
     if (request) {
         *at = request->next;
@@ -158,7 +162,7 @@ void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *i, 
 struct reserving {
     struct repl_store_op store_op;
     uint64_t upto;
-    bool is_marked;
+    bool allows_long_leases;
     struct base_buf group;
 };
 
@@ -182,7 +186,7 @@ static void finish_reservation(struct repl_store_op *op)
     subsystem->awaiting_reservation_end = &subsystem->awaiting_reservation;
     if (rc == BASE_OK && r->upto > subsystem->reserved) {
         subsystem->reserved = r->upto;
-        subsystem->is_marked = r->is_marked;
+        subsystem->allows_long_leases = r->allows_long_leases;
     }
 
     for (struct repli_paxos_request *next; waiting_prepares; waiting_prepares = next) {
@@ -205,6 +209,7 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
     struct repli_paxos *subsystem = repl->paxos;
     if (subsystem->reserving)
         return;
+
     struct reserving *r = calloc(1, sizeof *r);
     if (!r)
         return; /* The requests wait for the next reservation or time out. */
@@ -212,10 +217,10 @@ static void reserve_ballots(struct repl *repl, uint64_t ballot)
     if (r->upto < ballot + RESERVE_STEP_US)
         r->upto = ballot + RESERVE_STEP_US;
 
-    r->is_marked = subsystem->long_leases_until_ns > repli_now(repl);
-    subsystem->is_marked &= r->is_marked;
+    r->allows_long_leases = subsystem->long_leases_until_ns > repli_now(repl);
+    subsystem->allows_long_leases &= r->allows_long_leases;
     base_buf_init(&r->group, SIZE_MAX);
-    r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto, r->is_marked);
+    r->store_op.rc = repli_paxos_put_reserved(&r->group, r->upto, r->allows_long_leases);
     subsystem->reserving = true;
     repli_store_write(repl, &r->store_op, &r->group, 1, REPL_DURABLE_SYNCED, finish_reservation);
 }
@@ -231,7 +236,7 @@ static bool has_inconclusive_rows(const struct repli_instance *i)
 /* Returns whether PREPAREs must wait until the accepted value is written or its recovery starts.
  * They do not wait again after that recovery has failed. It may need a data centre that is lost,
  * whereas a proposer at LOCAL_SERIAL can complete the value without it. */
-static bool is_undecided(const struct repl *repl, const struct repli_instance *i)
+static bool awaits_completion(const struct repl *repl, const struct repli_instance *i)
 {
     return has_inconclusive_rows(i) && !i->recovering && !i->is_overdue &&
            i->recover_at_ns > repli_now(repl);
@@ -239,15 +244,16 @@ static bool is_undecided(const struct repl *repl, const struct repli_instance *i
 
 static bool is_leased_to_resolver(const struct repl *repl, const struct repli_instance *i)
 {
-    return i->lease_until_ns > repli_now(repl) && i->lease_rank == REPLI_RANK_RESOLVER;
+    return i->lease_until_ns > repli_now(repl) && i->lease_priority == REPLI_PRIORITY_RESOLVER;
 }
 
 /* Returns the reason why the PREPARE must wait even if the lease is free, or NULL if there is none.
  *
- * A deep PREPARE is sent to complete an accepted value, so it normally does not wait for one. It does
- * wait for a recent part of another coordinator's transaction, which is probably still running and
- * would be aborted. A coordinator that resolves its own transaction does not wait for that either: it
- * may not learn whether the transaction has committed once other nodes resolve it too. */
+ * A deep PREPARE is sent to complete an accepted value, so it normally does not wait for one. It
+ * does wait for a recent part of another coordinator's transaction, which is probably still running
+ * and would be aborted. A coordinator that resolves its own transaction does not wait for that
+ * either: it may not learn whether the transaction has committed once other nodes resolve it
+ * too. */
 static const char *find_blocker(const struct repl *repl, const struct repli_instance *i,
                                 const struct repli_paxos_request *request)
 {
@@ -260,9 +266,9 @@ static const char *find_blocker(const struct repl *repl, const struct repli_inst
         return "an ACCEPT is waiting";
     if (repli_rollback_is_checking(repl))
         return "this node is checking for a rollback";
-    if (repli_instance_get_kept_until(repl, i) > repli_now(repl))
+    if (repli_instance_get_leader_until(repl, i) > repli_now(repl))
         return "a leader may hold a lease";
-    return is_undecided(repl, i) && (!request->deep || is_fresh) ? "a value is open" : NULL;
+    return awaits_completion(repl, i) && (!request->deep || is_fresh) ? "a value is open" : NULL;
 }
 
 /* Returns whether a PREPARE waits if the lease is taken. Otherwise it takes the lease over, or
@@ -276,19 +282,20 @@ static bool waits_for_lease(const struct repl *repl, const struct repli_instance
                               request->previous_ballot != i->promised);
 }
 
-/* Returns whether the request would wait behind a rank that REPLI_PREPARE_INSISTS forbids. */
-static bool is_outranked(const struct repl *repl, const struct repli_instance *i,
-                         const struct repli_paxos_request *request)
+/* Returns whether the request holds leases in other partitions and would wait for a priority that
+ * is at least its own, which could deadlock. */
+static bool must_yield(const struct repl *repl, const struct repli_instance *i,
+                       const struct repli_paxos_request *request)
 {
-    if (!request->insists || request->is_own_transaction ||
+    if (!request->holds_leases || request->is_own_transaction ||
         (request->deep && request->previous_ballot == i->promised))
         return false;
 
     for (const struct repli_paxos_request *ahead = i->waiting_prepares;
          ahead && ahead->ballot < request->ballot; ahead = ahead->next)
-        if (ahead->rank >= request->rank)
+        if (ahead->priority >= request->priority)
             return true;
-    return i->lease_until_ns > repli_now(repl) && i->lease_rank >= request->rank;
+    return i->lease_until_ns > repli_now(repl) && i->lease_priority >= request->priority;
 }
 
 /* Returns whether another proposer holds the lease or is waiting with a lower ballot. */
@@ -318,9 +325,9 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     if (request->ballot > promised_ballot && (request->in || request->vote))
         repli_standing_interrupt(repl, i, REPLI_BY_PREPARE);
 
-    /* A large transaction can itself delay the holder of a short lease, whose outcome would become
-     * unknown if it lost the lease. That is therefore extended once. */
-    if (request->rank == REPLI_RANK_LARGE && i->lease_until_ns &&
+    /* The load of a large transaction can delay the holder of a short lease, whose outcome would
+     * become unknown if it lost the lease. The lease is therefore extended, but only once. */
+    if (request->priority == REPLI_PRIORITY_LARGE && i->lease_until_ns &&
         i->lease_ns <= REPLI_PAXOS_LEASE_NS) {
         i->lease_ns = REPLI_PAXOS_PAUSE_NS;
         i->lease_until_ns += repli_paxos_scale(repl, i->lease_ns - REPLI_PAXOS_LEASE_NS);
@@ -336,7 +343,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
         reject_as_too_low(repl, request);
     } else if (is_abandoned(i, request->ballot)) {
         repli_request_reject(repl, request, promised_ballot, "its proposer has abandoned it");
-    } else if (is_outranked(repl, i, request)) {
+    } else if (must_yield(repl, i, request)) {
         request->promise =
             (struct repli_promise){.rows_only = true, .has_pages = true, .ballot = i->promised};
         repli_request_respond(repl, request, "waiting could deadlock");
@@ -390,7 +397,7 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
     }
 
     struct repli_paxos_request *others =
-        changed && !is_undecided(repl, i) ? i->waiting_prepares : NULL;
+        changed && !awaits_completion(repl, i) ? i->waiting_prepares : NULL;
     if (others)
         i->waiting_prepares = NULL;
     for (struct repli_paxos_request *next; others; others = next) {
@@ -454,24 +461,25 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 
 /* ACCEPT. */
 
-/* Returns whether this acceptor may grant a lease of more than the usual length. If it only lacks
- * the mark on disk, it starts to write that. */
+/* Returns whether this acceptor may grant a lease of more than the usual length. If only the
+ * flag on disk is missing (repli_paxos.allows_long_leases), it starts to write that. */
 static bool may_grant_long_lease(struct repl *repl, uint64_t length_ns)
 {
     if (length_ns > model_db_get_longest_lease_ns(repl->has_several_dcs))
         return false;
 
-    if (!repl->paxos->is_marked)
+    if (!repl->paxos->allows_long_leases)
         reserve_ballots(repl, repl->paxos->reserved);
-    return repl->paxos->is_marked;
+    return repl->paxos->allows_long_leases;
 }
 
 /* Promises a standing ballot, which a majority has promised or is about to, and grants its
  * lease. */
-static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, uint64_t ballot)
+static void promise_standing_ballot(struct repl *repl, struct repli_paxos_request *request,
+                                    uint64_t ballot)
 {
     struct repli_instance *i = request->instance;
-    i->promised = i->kept_ballot = ballot;
+    i->promised = i->standing_ballot = ballot;
     i->leader = request->in ? request->in->message.sender : repl->config.host_id;
     i->lease_until_ns = 0;
     if (request->in)
@@ -486,22 +494,22 @@ static void keep_ballot(struct repl *repl, struct repli_paxos_request *request, 
     if (request->promise.is_leased) {
         /* A short lease must not cut off a long one that was granted before it. */
         const uint64_t end_ns = repli_precise_now(repl) + (asked_ns ? asked_ns : MODEL_DB_LEASE_NS);
-        i->kept_epoch = request->epoch;
-        i->kept_until_ns = end_ns > i->kept_until_ns ? end_ns : i->kept_until_ns;
+        i->standing_epoch = request->epoch;
+        i->leader_until_ns = end_ns > i->leader_until_ns ? end_ns : i->leader_until_ns;
     }
 
-    /* A distant leader needs longer to write its value than the usual delay of a recovery. */
-    if (asked_ns && request->verb == REPL_VERB_PAXOS_CHAIN && i->recover_at_ns < i->kept_until_ns)
-        i->recover_at_ns += i->kept_until_ns - repli_now(repl);
+    /* A leader in another data centre needs longer than the usual recovery delay to write. */
+    if (asked_ns && request->verb == REPL_VERB_PAXOS_CHAIN && i->recover_at_ns < i->leader_until_ns)
+        i->recover_at_ns += i->leader_until_ns - repli_now(repl);
     repli_instance_arm_timer(repl, i);
 }
 
-/* Ends the lease, unless a later ballot has renewed it. */
+/* Ends the lease of a standing ballot, unless a later ballot has renewed it. */
 static void handle_release(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
-    if (i->kept_ballot <= request->ballot)
-        i->kept_until_ns = 0;
+    if (i->standing_ballot <= request->ballot)
+        i->leader_until_ns = 0;
     repli_instance_grant_next_lease(repl, i, false);
     repli_request_reject(repl, request, 0, "a release gets no vote");
 }
@@ -561,7 +569,7 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
         return;
     }
     if (request->verb == REPL_VERB_PAXOS_RENEW) {
-        keep_ballot(repl, request, request->ballot);
+        promise_standing_ballot(repl, request, request->ballot);
         repli_request_respond(repl, request, "the standing ballot is renewed");
         return;
     }
@@ -573,7 +581,7 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
                                                 request->value_bytes, &request->value))
         rc = BASE_E_NOMEM;
     if (is_standing)
-        keep_ballot(repl, request, next_ballot);
+        promise_standing_ballot(repl, request, next_ballot);
     else
         repli_standing_interrupt(repl, i, REPLI_BY_ACCEPT);
 
@@ -732,7 +740,7 @@ int repli_paxos_claim(struct repl *repl, const struct model_read *cmd)
         repl->paxos->loaded ? repli_instance_find_or_create(repl, &cmd->table_id, cmd->pkey) : NULL;
     if (!i || has_inconclusive_rows(i) || i->waiting_prepares ||
         i->lease_until_ns > repli_now(repl) ||
-        repli_instance_get_kept_until(repl, i) > repli_now(repl))
+        repli_instance_get_leader_until(repl, i) > repli_now(repl))
         return BASE_E_STALE;
 
     /* A proposer whose lease has expired may have read the rows that are about to change. */

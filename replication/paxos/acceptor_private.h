@@ -21,8 +21,8 @@ enum repli_request_phase {
     REQUEST_STORES,             /* an ACCEPT whose value is being written and synced */
 };
 
-/* A PREPARE or ACCEPT that this acceptor is processing. A "summary" describes the existing data that
- * the proposer's mutation would overwrite.
+/* A PREPARE or ACCEPT that this acceptor is processing. A "summary" describes the existing data
+ * that the proposer's mutation would overwrite.
  *
  * While a read is pending, a worker thread of the store may run consume() in promise.c on the
  * request. The event loop then changes only `vote` and the atomic `store_op.unwanted`. */
@@ -40,16 +40,16 @@ struct repli_paxos_request {
     struct base_slice body;
     struct base_uuid table_id; /* zeros until `body` is decoded, as is `token` */
     int64_t token;
-    /* `previous_ballot` is the proposer's previous ballot, and `epoch` is that of its plan. */
+    /* The proposer abandons `previous_ballot`, and has planned its round in `epoch`. */
     uint64_t ballot, previous_ballot, epoch;
     size_t admitted_bytes; /* bytes charged by repli_admit() */
     bool accept;           /* the verb is not PREPARE */
     /* These mirror REPLI_PREPARE_DEEP, _WAITS, _READS, _CONFIRM and _OWN_TRANSACTION. */
     bool deep, waits, has_reads, is_confirmation, is_own_transaction;
-    /* The arguments of REPLI_PREPARE_LEASE, or 0, and REPLI_PREPARE_INSISTS. */
+    /* The arguments of REPLI_PREPARE_LEASE, or 0, and REPLI_PREPARE_HOLDS_LEASES. */
     uint64_t lease_ns;
-    enum repli_rank rank;
-    bool insists;
+    enum repli_priority priority;
+    bool holds_leases;
     /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
     struct base_slice read_spec, mutation;
     struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */

@@ -16,15 +16,15 @@ static struct repli_contention_queue *find_queue(struct repl *repl, const struct
 }
 
 void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
-                                  struct repli_timer *call)
+                                  struct repli_timer *wake)
 {
     struct repli_contention_queue *queue = find_queue(repl, r);
-    if (r->call)
+    if (r->wake)
         return;
     if (TAILQ_EMPTY(&queue->rounds))
         queue->advanced_ns = repli_now(repl);
     TAILQ_INSERT_TAIL(&queue->rounds, r, queue_link);
-    r->call = call;
+    r->wake = wake;
 
     if (queue->delayed_until_ns > repli_now(repl))
         repli_sync_hurry(repl);
@@ -42,19 +42,19 @@ uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_ro
     const struct repli_contention_queue *queue = find_queue(repl, r);
     const uint64_t until_ns = queue->advanced_ns + repli_paxos_scale(repl, STALL_NS),
                    now_ns = repli_now(repl);
-    const bool is_behind = r->call && TAILQ_FIRST(&queue->rounds)->call != r->call;
+    const bool is_behind = r->wake && TAILQ_FIRST(&queue->rounds)->wake != r->wake;
     return is_behind && until_ns > now_ns ? until_ns - now_ns : 0;
 }
 
 void repli_contention_queue_leave(struct repl *repl, struct repli_round *r)
 {
-    if (!r->call)
+    if (!r->wake)
         return;
     struct repli_contention_queue *queue = find_queue(repl, r);
     const struct repli_round *next = TAILQ_NEXT(r, queue_link);
-    if (r == TAILQ_FIRST(&queue->rounds) && next && next->call != r->call && !repl->closing)
-        repli_timer_arm_after(repl, next->call, 0);
+    if (r == TAILQ_FIRST(&queue->rounds) && next && next->wake != r->wake && !repl->closing)
+        repli_timer_arm_after(repl, next->wake, 0);
     TAILQ_REMOVE(&queue->rounds, r, queue_link);
     queue->advanced_ns = repli_now(repl);
-    r->call = NULL;
+    r->wake = NULL;
 }

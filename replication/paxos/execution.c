@@ -5,7 +5,7 @@
  * lease, and the client's next transaction takes them over. If that one has the same partitions and
  * reads, and writes only rows that were read, it proposes at once. Otherwise it first renews the
  * promises, which returns the rows again. Safety never depends on a lease: an acceptor that has
- * promised a rival rejects the proposal, and the transaction starts over. */
+ * promised a competitor rejects the proposal, and the transaction starts over. */
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -20,15 +20,16 @@
 
 #define PART_OVERHEAD_BYTES 4096u
 #define BYTES_PER_UNIT 512u /* so many bytes of writes get as much time as a partition */
-/* For a smaller footprint, the summaries cost less than the risk of another round trip. */
+/* A footprint of at least this size may be sent in brief (put_footprints()). For a smaller one, the
+ * summaries cost less than the risk of another round trip. */
 #define BRIEF_FROM_BYTES 16384u
 #define UNITS_MAX (2 * MODEL_TRANSACTION_PARTITIONS_MAX)
 #define SMALL_REQUESTS_MAX 32u /* partitions plus reads; more make a transaction large */
-#define ORDINARY_ATTEMPTS 2u   /* after these, a transaction insists */
+#define ORDINARY_ATTEMPTS 2u   /* after these, it gets a longer lease and retries in place */
 #define CONTENDED_US 50000u /* a partition is contended if ballots follow each other so closely */
 #define WAIT_MAX_NS (UINT64_C(86400) * 1000000000u)
 
-/* Reads and footprints. */
+/* Reads and footprints. A footprint is the write set that the client declares in advance. */
 
 static int compare_partitions(const void *a, const void *b)
 {
@@ -210,7 +211,7 @@ static bool reserve_rows(struct repli_txn *t)
     return false;
 }
 
-/* Sets the rank and the length of the leases that the next attempt asks for. */
+/* Sets the priority and the length of the leases that the next attempt asks for. */
 static void choose_leases(struct repli_txn *t, const struct model_transaction *spec)
 {
     const size_t count = t->part_count + spec->read_count;
@@ -218,13 +219,13 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
         (count < MODEL_TRANSACTION_PARTITIONS_MAX ? count : MODEL_TRANSACTION_PARTITIONS_MAX) +
         t->size_units;
     const bool is_large = requests > SMALL_REQUESTS_MAX, is_late = t->attempts > ORDINARY_ATTEMPTS;
-    t->rank = REPLI_RANK_ORDINARY;
+    t->priority = REPLI_PRIORITY_ORDINARY;
     t->lease_ns = REPLI_PAXOS_LEASE_NS;
 
-    /* A transaction that has taken promises over insists too, because it would lose them. */
-    t->insists = is_large || is_late || t->is_renewed;
+    /* A transaction that has renewed promises retries in place too, or it would lose them. */
+    t->retries_in_place = is_large || is_late || t->is_renewed;
     if (is_large || (t->part_count > 1 && is_late))
-        t->rank = is_large ? REPLI_RANK_LARGE : REPLI_RANK_RETRIED;
+        t->priority = is_large ? REPLI_PRIORITY_LARGE : REPLI_PRIORITY_RETRIED;
 
     if (is_large || is_late)
         t->lease_ns = REPLI_PAXOS_RECOVER_NS +
@@ -233,7 +234,7 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
         t->lease_ns = REPLI_PAXOS_PAUSE_NS;
 }
 
-static void draw_id(struct repli_txn *t)
+static void generate_id(struct repli_txn *t)
 {
     base_put_le64(t->id.bytes, base_random_u64(t->repl->ports.random));
     base_put_le64(t->id.bytes + 8, base_random_u64(t->repl->ports.random));
@@ -249,7 +250,7 @@ void repli_txn_begin_attempt(struct repli_txn *t)
         return;
     }
 
-    draw_id(t);
+    generate_id(t);
     if (!repli_txn_plan(t) || !reserve_rows(t))
         return;
 
@@ -275,8 +276,8 @@ static void renew_promises(struct repli_txn *t)
 }
 
 /* Returns whether half of some lease has passed. A proposal that finds a promise broken costs a
- * resolution, which in turn breaks the promises of the rival. */
-static bool has_ageing_lease(const struct repli_txn *t)
+ * resolution, which in turn breaks the promises of the competitor. */
+static bool is_lease_half_over(const struct repli_txn *t)
 {
     for (size_t i = 0; i < t->part_count; i++)
         if (repli_now(t->repl) - t->parts[i].agreed_ns >
@@ -376,7 +377,7 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_fail(t, BASE_E_NOMEM, "out of memory");
         return;
     }
-    if (needs_summaries || (!t->is_renewed && has_ageing_lease(t))) {
+    if (needs_summaries || (!t->is_renewed && is_lease_half_over(t))) {
         renew_promises(t);
         return;
     }
@@ -459,7 +460,7 @@ static int resume(struct repli_txn *paused, const struct model_transaction *spec
 }
 
 /* Ends `paused`. Its promises pass to `t`, if that is not NULL and has their partitions. */
-static void hand_over(struct repli_txn *paused, struct repli_txn *t)
+static void transfer_promises(struct repli_txn *paused, struct repli_txn *t)
 {
     for (size_t i = 0; t && t->is_local == paused->is_local && i < paused->part_count; i++) {
         struct repli_round *r = &paused->parts[i].round;
@@ -543,7 +544,7 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
     } else if (paused) {
         t->uncounted_ns = paused->uncounted_ns;
         paused->uncounted_ns = 0;
-        hand_over(paused, t);
+        transfer_promises(paused, t);
     }
 
     t->client = client;
@@ -577,7 +578,7 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *client)
         run(t, paused, client);
     } else {
         if (paused)
-            hand_over(paused, NULL);
+            transfer_promises(paused, NULL);
         if (client->outcome.rc == BASE_E_UNAVAILABLE && !repl_is_optional_hold(spec))
             repl_count_write(repl, BASE_E_UNAVAILABLE, true, 0);
         client->done(client);

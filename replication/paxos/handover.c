@@ -7,7 +7,9 @@
  * later round; otherwise it would complete the obsolete value. A new replica therefore needs these
  * records as well as the rows. They also tell an interrupted coordinator whether it may repeat its
  * transaction (resolution.c). replication/streaming/range_streamer.c requests them, and
- * docs/formats/messages.md describes the format. */
+ * docs/formats/messages.md describes the format.
+ *
+ * The sender keeps no state between two pages. It refuses a request or serves it with one read. */
 #include <stdlib.h>
 
 #include "model/type/key.h"

@@ -97,7 +97,7 @@ void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
     if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering || i->catch_up ||
         i->is_done_unrecorded || i->lease_until_ns > repli_now(repl) ||
-        i->done_until_ns > repli_now(repl) || i->kept_until_ns > repli_now(repl) ||
+        i->done_until_ns > repli_now(repl) || i->leader_until_ns > repli_now(repl) ||
         i->followed_until_ns > repli_now(repl))
         return;
     uint64_t *promise = &repli_instance_get_slot(repl, i)->promised;
@@ -128,10 +128,10 @@ void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **lis
     }
 }
 
-uint64_t repli_instance_get_kept_until(const struct repl *repl, const struct repli_instance *i)
+uint64_t repli_instance_get_leader_until(const struct repl *repl, const struct repli_instance *i)
 {
     const uint64_t unknown_ns = i->is_head ? repl->paxos->unknown_leases_until_ns : 0;
-    return unknown_ns > i->kept_until_ns ? unknown_ns : i->kept_until_ns;
+    return unknown_ns > i->leader_until_ns ? unknown_ns : i->leader_until_ns;
 }
 
 void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
@@ -144,9 +144,9 @@ void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
         due = i->fresh_until_ns;
     if (i->done_until_ns > repli_now(repl) && i->done_until_ns < due)
         due = i->done_until_ns;
-    const uint64_t kept_until_ns = repli_instance_get_kept_until(repl, i);
-    if (kept_until_ns > repli_now(repl) && kept_until_ns < due)
-        due = kept_until_ns;
+    const uint64_t leader_until_ns = repli_instance_get_leader_until(repl, i);
+    if (leader_until_ns > repli_now(repl) && leader_until_ns < due)
+        due = leader_until_ns;
     if (i->followed_until_ns > repli_now(repl) && i->followed_until_ns < due)
         due = i->followed_until_ns;
 
@@ -214,7 +214,8 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
         i->promised = ballot;
     i->is_overdue = false;
 
-    /* A part does not say how many bytes the others have, but the lease does (choose_leases()). */
+    /* A large transaction gets more time before it is resolved. A part has only the number of
+     * partitions, but the length of the lease also reflects their bytes (choose_leases()). */
     const uint64_t by_count =
         value->partition_count ? repli_paxos_get_allowance_ns(value->partition_count) : 0;
     const uint64_t by_lease = value->partition_count && i->lease_ns > REPLI_PAXOS_PAUSE_NS

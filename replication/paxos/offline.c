@@ -184,13 +184,13 @@ static bool has_all_parts(const struct completion *c, const struct repli_value *
     return true;
 }
 
-/* Applies rule 2 to any open value. A linked part follows its head. */
+/* Applies rule 2 to any open value. A linked part follows its primary. */
 static bool is_committed(const struct completion *c, const struct accepted *a)
 {
     struct base_reader in = a->value.partitions;
-    struct model_transaction_partition head;
-    if (a->value.is_linked && repli_value_next_partition(&in, &head))
-        a = find_open_part(c, &head, a->value.id);
+    struct model_transaction_partition primary;
+    if (a->value.is_linked && repli_value_next_partition(&in, &primary))
+        a = find_open_part(c, &primary, a->value.id);
     return a && a->has_all_parts;
 }
 

@@ -100,8 +100,8 @@ static uint64_t get_outdated_lease_end(const struct repl *repl)
 
     uint64_t end_ns = repl->paxos->forgotten_leases_until_ns;
     BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
-        if (i->kept_epoch < repl_epoch(repl) && i->kept_until_ns > end_ns)
-            end_ns = i->kept_until_ns;
+        if (i->standing_epoch < repl_epoch(repl) && i->leader_until_ns > end_ns)
+            end_ns = i->leader_until_ns;
     return end_ns;
 }
 
@@ -157,7 +157,9 @@ static int paxos_open(struct repl *repl, struct base_err *err)
     return BASE_OK;
 }
 
-/* Leases that this acceptor does not know. */
+/* Leases of standing ballots that may exist without this acceptor's knowledge (invariant 9 of
+ * acceptor.c). A lease is "long" if it exceeds MODEL_DB_LEASE_NS, which needs several data centres.
+ * A "head" is the row of a replicated database on which its leader holds the standing ballot. */
 
 /* Returns a hash of the replicas that decide on the heads of all databases. */
 static uint64_t hash_heads(struct repl *repl)
@@ -205,7 +207,7 @@ void repli_paxos_await_forgotten_leases(struct repl *repl, bool is_long)
             subsystem->forgotten_leases_until_ns = end_ns;
 }
 
-/* Takes note of the present epoch. Returns true if a long lease may exist, and a head's replicas
+/* Records the current epoch. Returns true if a long lease may exist, and a head's replicas
  * may have changed since the previous call. */
 static bool track_long_leases(struct repl *repl)
 {
@@ -254,10 +256,10 @@ static void paxos_on_epoch(struct repl *repl)
     subsystem->placement_epoch = repl->ring->placement_epoch;
 
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key) {
-        if (i->kept_until_ns > repli_now(repl) &&
+        if (i->leader_until_ns > repli_now(repl) &&
             !model_schema_table_by_id(repl->schema, i->table_id)) {
             extend(&subsystem->unknown_leases_until_ns, now_ns + MODEL_DB_LEASE_NS);
-            extend(&subsystem->unknown_leases_until_ns, i->kept_until_ns);
+            extend(&subsystem->unknown_leases_until_ns, i->leader_until_ns);
         }
     }
 }

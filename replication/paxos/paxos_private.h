@@ -1,28 +1,12 @@
-/* Internal declarations of the Paxos subsystem.
+/* Internal declarations of the Paxos subsystem. README.md lists the files and defines the terms.
  *
- *   instance.c, acceptor.c  the acceptor: promises and accepted values
- *   catch_up.c              fetching the rows of a value that is superseded but not written
- *   state_table.c           the acceptor's state on disk
- *   codec.c, value.c        the formats of responses and of proposed values
- *   round.c                 sending PREPARE and ACCEPT, and counting the votes
- *   contention_queue.c      the queue of local proposers that compete for a partition
- *   proposer.c              lightweight transactions (LWT)
- *   standing.c              a standing ballot, for the leader of a replicated database
- *   transaction.c           multi-partition transactions: their rounds and their commit
- *   execution.c             a client's transaction: its reads, its writes and its pause
- *   resolution.c            completing or aborting an interrupted transaction
- *   commit.c, prune.c       writing a chosen value and ending its round
- *   paxos.c                 lifecycle, and reads that wait for a decision
+ * Threads: the node's event loop owns all data that is declared here, so there are no locks, and
+ * every function must be called inside an event. The only exceptions are the `consume` callbacks of
+ * store reads, which may run on a worker thread and use only the memory of their own operation.
  *
  * A ballot is a single number: microseconds since 1970, or one more than the highest ballot seen.
  * Higher ballots are later, and 0 means none. An acceptor promises each number only once, so at
- * most one of the proposers that use the same number gets a majority.
- *
- * A round is "done" once its value is durable in the table on a majority. A "deep" round also reads
- * the last done ballot from each acceptor's disk. A "part" is the value that a multi-partition
- * transaction proposes in one of its partitions. A value is "undecided" on an acceptor that has
- * accepted it but not yet written it. A "fence" of a table is a key range in which this node may
- * have lost data. */
+ * most one of the proposers that use the same number gets a majority. */
 #ifndef REPLICATION_PAXOS_PAXOS_PRIVATE_H
 #define REPLICATION_PAXOS_PAXOS_PRIVATE_H
 
@@ -86,12 +70,13 @@ static inline uint64_t repli_paxos_get_allowance_ns(size_t count)
     return (count - 1) * UINT64_C(2000000);
 }
 
-/* The rank of a lease. A transaction that insists on a partition waits only for lower ranks. */
-enum repli_rank {
-    REPLI_RANK_ORDINARY,
-    REPLI_RANK_RETRIED, /* a transaction of several partitions that has failed repeatedly */
-    REPLI_RANK_LARGE,
-    REPLI_RANK_RESOLVER, /* even a deep PREPARE waits for this lease */
+/* The priority of a lease. A transaction that holds leases in other partitions waits only for lower
+ * priorities (REPLI_PREPARE_HOLDS_LEASES), which prevents deadlock as the wait-die scheme does. */
+enum repli_priority {
+    REPLI_PRIORITY_ORDINARY,
+    REPLI_PRIORITY_RETRIED, /* a transaction of several partitions that has failed repeatedly */
+    REPLI_PRIORITY_LARGE,
+    REPLI_PRIORITY_RESOLVER, /* even a deep PREPARE waits for this lease */
 };
 
 /* What a proposer or a transaction knows about the effect of its client's write. */
@@ -112,14 +97,14 @@ struct repli_value {
     struct base_slice mutation; /* if it changes nothing, it only names the partition */
     struct base_uuid table_id;
     struct base_slice pkey;
-    uint64_t epoch;                /* in which it was proposed, or 0 */
-    bool has_changes;              /* the mutation is not empty */
-    bool is_local;                 /* it was proposed at LOCAL_SERIAL */
-    uint32_t lease_ms;             /* that a standing ballot asks for, or 0 for the usual one */
+    uint64_t epoch;    /* in which it was proposed, or 0 */
+    bool has_changes;  /* the mutation is not empty */
+    bool is_local;     /* it was proposed at LOCAL_SERIAL */
+    uint32_t lease_ms; /* the lease that a standing ballot requests, or 0 for the usual one */
     struct base_slice transaction; /* empty if not a part; the fields below are then zero */
     struct base_uuid id;           /* of the transaction */
     bool aborted;                  /* the transaction is aborted and writes nothing */
-    /* The value lists only its head, which is the partition whose part lists all of them. */
+    /* The value lists only its primary, which is the partition whose part lists all of them. */
     bool is_linked;
     struct base_reader partitions; /* decode with repli_value_next_partition() */
     size_t partition_count;        /* of the transaction, even if the value is linked */
@@ -142,7 +127,7 @@ BASE_MUST int repli_make_empty_mutation(struct base_arena *arena, struct base_uu
 /* Decodes the next entry of repli_value.partitions. Returns false if it is malformed. */
 bool repli_value_next_partition(struct base_reader *in, struct model_transaction_partition *out);
 /* Appends the description of a transaction with `count` partitions. With REPLI_PART_LINKED,
- * `partitions` points to the head alone. `out` must already end with the part's mutation. */
+ * `partitions` points to the primary alone. `out` must already end with the part's mutation. */
 BASE_MUST int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, unsigned flags,
                                           const struct model_transaction_partition *partitions,
                                           size_t count);
@@ -166,8 +151,8 @@ struct repli_instance {
     uint64_t undecided_ns; /* reads that began before this monotonic time need not wait */
     /* The highest promised ballot, and the monotonic time at which its lease ends. */
     uint64_t promised, lease_until_ns;
-    enum repli_rank lease_rank;
-    uint64_t admitted; /* the last promised ballot whose value a full disk must not refuse */
+    enum repli_priority lease_priority;
+    uint64_t admitted; /* the last promised ballot whose value is accepted even on a full disk */
     bool is_claimed;   /* a lightweight transaction without Paxos is using the partition */
     /* A ring buffer of recent ballots that their proposers abandoned before the PREPARE arrived,
      * and the number ever added to it. */
@@ -182,10 +167,11 @@ struct repli_instance {
     /* The monotonic time at which this value was first accepted, or 0 if it was loaded from
      * disk. */
     uint64_t first_accepted_ns;
-    /* The last done ballot. It and the abandoned ones are kept until that monotonic time. */
+    /* The last done ballot, and the monotonic time until which it and `abandoned_ballots` keep the
+     * instance allocated. */
     uint64_t done, done_until_ns;
-    bool is_done_unrecorded; /* the write of that ballot has failed, and is going to be repeated */
-    bool is_in_series;       /* it has replaced a value whose DONE had not arrived yet */
+    bool is_done_unrecorded; /* storing `done` has failed, and the timer will try again */
+    bool is_in_series;       /* the value has replaced one whose DONE had not arrived yet */
     uint64_t synced;         /* a ballot whose value is known to be written durably */
     unsigned busy;           /* references held by operations in progress */
     /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
@@ -193,23 +179,24 @@ struct repli_instance {
     /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and
      * do not try to resolve it. */
     uint64_t fresh_until_ns;
-    uint64_t allowance_ns; /* of the part's transaction; 0 if that is one small part */
-    uint64_t lease_ns;     /* that the latest promise was asked for, or 0 */
+    uint64_t allowance_ns; /* extra time for a part's transaction; 0 for one small part */
+    uint64_t lease_ns;     /* the length that the latest promised PREPARE requested, or 0 */
     bool recovering;       /* a recovery round that this acceptor started is running */
     bool is_overdue; /* the value concerns no other partition, and its recovery was attempted */
     struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
     uint64_t recheck_ns;              /* when they next poll repli_rollback_is_checking(), or 0 */
     struct repli_paxos_waiter *reads; /* reads that wait for the undecided value */
-    /* In order of arrival, an ACCEPT that would replace the undecided value and those behind it. */
+    /* An ACCEPT that would replace the undecided value, and then all later ACCEPTs in order. */
     STAILQ_HEAD(, repli_paxos_request) waiting_accepts;
     struct repli_catch_up *catch_up; /* or NULL */
-    /* For the head of a replicated database: the member that has last used a standing ballot, that
-     * ballot and its epoch, and the monotonic time at which its lease ends. */
+
+    /* Multi-Paxos (standing.h), which only the head row of a replicated database uses. */
     bool is_head;
-    struct base_uuid leader;
-    uint64_t kept_ballot, kept_epoch, kept_until_ns;
-    uint64_t followed_until_ns;      /* with several data centres, `leader` is remembered */
-    uint64_t chained;                /* the ballot of the latest CHAIN that has been synced */
+    struct base_uuid leader; /* the member that last used a standing ballot */
+    /* That ballot, the epoch of its lease, and the monotonic time at which the lease ends. */
+    uint64_t standing_ballot, standing_epoch, leader_until_ns;
+    uint64_t followed_until_ns; /* with several data centres, `leader` is remembered until then */
+    uint64_t chained;           /* the ballot of the latest CHAIN that has been synced */
     struct repli_standing *standing; /* this node's own, or NULL */
     struct repli_timer timer;
     struct base_uuid table_id;
@@ -222,7 +209,7 @@ struct repli_promise_slot {
     /* This omits the partitions that have an instance. A collision may cause a ballot to be
      * rejected needlessly, and the proposer then retries. */
     uint64_t promised;
-    uint64_t resolver; /* to a node that resolves a transaction of another coordinator */
+    uint64_t resolver; /* the highest promised to the resolver of another node's transaction */
 };
 
 struct repli_paxos {
@@ -245,7 +232,7 @@ struct repli_paxos {
     /* The lightweight transactions and recovery rounds in progress (proposer.c). */
     LIST_HEAD(, repli_proposal) proposals;
     size_t proposal_count;
-    /* contention_queue.c; shared by partitions that hash together */
+    /* Partitions that hash together share a queue (contention_queue.c). */
     struct repli_contention_queue {
         TAILQ_HEAD(, repli_round) rounds;
         uint64_t advanced_ns;      /* when a round last left the queue */
@@ -254,8 +241,8 @@ struct repli_paxos {
     LIST_HEAD(, repli_txn) transactions; /* in progress (transaction.c) */
     size_t transaction_count;
     LIST_HEAD(, repli_probe) probes; /* at most one for each member (probe.c) */
-    uint64_t series_until_ns;        /* a transaction that begins earlier continues a series */
-    uint64_t last_ballot; /* the highest ballot that this node has picked as a proposer */
+    uint64_t series_until_ns; /* a transaction that begins before then follows a commit closely */
+    uint64_t last_ballot;     /* the highest ballot that this node has picked as a proposer */
     /* Unsent DONE notifications, one batch per member, and the timer that sends them (prune.c). */
     struct repli_paxos_done_batch *batches;
     struct repli_timer notify_done;
@@ -271,15 +258,15 @@ struct repli_paxos {
     /* Until this monotonic time, leases from an epoch with several data centres may exist. It is
      * UINT64_MAX during such an epoch. */
     uint64_t long_leases_until_ns;
-    /* The reservation on disk has a mark, which makes a restart wait for a long lease. Without the
-     * mark, this acceptor grants none. */
-    bool is_marked;
+    /* The reservation on disk has a flag that makes a restarted acceptor wait out a long lease.
+     * Without that flag, this acceptor grants none. */
+    bool allows_long_leases;
     uint64_t heads_hash; /* of the replicas of all heads, or 0 while no lease can be long */
     void (*on_chained)(struct repl *repl);           /* see repli_standing_observe() */
-    uint64_t epoch, placement_epoch, epoch_began_ns; /* of the present snapshots */
+    uint64_t epoch, placement_epoch, epoch_began_ns; /* of the current schema and ring */
 };
 
-/* The acceptor. */
+/* The acceptor (request.c, acceptor.c, instance.c). */
 
 /* The bodies of PREPARE and ACCEPT begin with the ballot. ACCEPT continues with the value. PREPARE
  * continues with:
@@ -306,18 +293,20 @@ enum {
      * that is still running. This coordinator aborts no transaction but its own, so it need not
      * wait. */
     REPLI_PREPARE_OWN_TRANSACTION = 0x20,
-    /* The length of the lease in milliseconds (varint) and its rank (u8) follow the timestamp. */
+    /* The length of the lease in milliseconds (varint) and its priority (u8) follow the
+     * timestamp. */
     REPLI_PREPARE_LEASE = 0x40,
     /* The transaction has raised its ballot in this partition while it holds leases in others.
-     * Waiting for a transaction that does the same could deadlock. Behind a rank that is at least
-     * its own, the request is therefore answered at once, without a promise and without rows. */
-    REPLI_PREPARE_INSISTS = 0x80,
+     * Waiting for a transaction that does the same could deadlock. Behind a priority that is at
+     * least its own, the request is therefore answered at once, without a promise and without
+     * rows. */
+    REPLI_PREPARE_HOLDS_LEASES = 0x80,
 };
 
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
 struct repli_promise {
     bool agreed;    /* the acceptor has promised or accepted the ballot */
-    bool rows_only; /* rows only: another proposer has the lease; nothing is undecided */
+    bool rows_only; /* no promise, because another proposer has the lease; nothing is undecided */
     /* The acceptor has lost state and may have forgotten an accepted value. Its promise counts only
      * if all replicas promise. */
     bool is_partial;
@@ -362,6 +351,7 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
 /* Reports that the local store has applied the mutations in `group`. Marks matching accepted values
  * as written, and resumes the reads and PREPAREs that wait for them. */
 void repli_paxos_on_written(struct repl *repl, struct base_slice group);
+/* Returns whether `encoded`, whose decoded form is `m`, is its partition's accepted mutation. */
 bool repli_paxos_has_accepted(struct repl *repl, const struct model_mutation *m,
                               struct base_slice encoded);
 /* See repli_paxos_hooks.claim and repli_paxos_hooks.release_claim. */
@@ -370,6 +360,7 @@ void repli_paxos_release_claim(struct repl *repl, const struct model_read *cmd);
 /* Frees all instances at shutdown. No store operation may be pending. */
 void repli_paxos_free_instances(struct repl *repl);
 
+/* Returns the partition's instance, or NULL if it has none. */
 struct repli_instance *repli_instance_find(const struct repl *repl,
                                            const struct base_uuid *table_id,
                                            struct base_slice pkey);
@@ -411,7 +402,7 @@ static inline bool repli_instance_is_part_of(const struct repli_instance *i, str
 bool repli_instance_predates_ring_change(const struct repl *repl,
                                          const struct repli_instance *instance);
 /* Returns the monotonic time until which the lease of a standing ballot forbids any promise. */
-uint64_t repli_instance_get_kept_until(const struct repl *repl, const struct repli_instance *i);
+uint64_t repli_instance_get_leader_until(const struct repl *repl, const struct repli_instance *i);
 /* Arms the instance's timer for its next deadline, or disarms it if there is none. */
 void repli_instance_arm_timer(struct repl *repl, struct repli_instance *instance);
 void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer); /* timer callback */
@@ -467,7 +458,8 @@ BASE_MUST int repli_paxos_put_done_record(struct base_buf *out, const struct bas
 BASE_MUST int repli_paxos_put_dropped(struct base_buf *out, const struct base_uuid *table_id,
                                       struct base_slice pkey, uint64_t ballot, int64_t now_s);
 /* Appends one mutation that stores the limit up to which ballots may be promised. */
-BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved, bool is_marked);
+BASE_MUST int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved,
+                                       bool allows_long_leases);
 /* The first function builds the read of a partition's last done ballot. The second extracts the
  * ballot from the result, or sets it to 0 if none is recorded. */
 BASE_MUST int repli_paxos_build_done_read(struct base_arena *arena,
@@ -493,9 +485,10 @@ void repli_paxos_await_forgotten_leases(struct repl *repl, bool is_long);
 /* Starts loading the accepted values and the ballot reservation. Retries until it succeeds. */
 void repli_paxos_load(struct repl *repl);
 
-/* Handles PAXOS_RECORDS, with which a new replica fetches the last done ballots of a token range
- * (handover.c). */
+/* Handover to a new replica (handover.c). */
 
+/* Handles PAXOS_RECORDS, with which a new replica fetches the last done ballots of a token
+ * range. */
 void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in);
 /* See repli_paxos_hooks.decode_records. */
 BASE_MUST int repli_paxos_decode_records(const struct repl *repl, struct base_slice keyspace,
@@ -553,8 +546,8 @@ struct repli_round {
     struct base_slice pkey;
     uint64_t deadline_ns; /* the round postpones it while the pieces of a large row arrive */
     int64_t since_us;     /* for REPLI_PREPARE_SUMMARY */
-    uint64_t lease_ns;    /* for REPLI_PREPARE_LEASE, as is `rank` */
-    enum repli_rank rank;
+    uint64_t lease_ns;    /* for REPLI_PREPARE_LEASE, as is `priority` */
+    enum repli_priority priority;
     bool has_client; /* the round does more than complete an earlier value */
     /* The reservation to which responses with rows are charged, or NULL. */
     struct repl_reservation *memory;
@@ -568,8 +561,8 @@ struct repli_round {
     uint64_t epoch; /* the epoch in which the round was planned */
     /* The responses required for a majority, and for the client's consistency level. */
     struct repli_requirement serial, level;
-    uint64_t ballot, previous_ballot,
-        highest_rejected; /* current, previous, highest seen in a rejection */
+    uint64_t ballot, previous_ballot;
+    uint64_t highest_rejected; /* the highest promised ballot that a rejection has reported */
     /* The highest accepted and done ballots in the promises; see repli_round_find_accepted(). */
     uint64_t found_accepted, found_done;
     /* The highest done ballot in any response, and its value when the last request was sent. */
@@ -587,7 +580,7 @@ struct repli_round {
     struct repli_vote *votes;
     size_t vote_count;
     TAILQ_ENTRY(repli_round) queue_link; /* in the contention queue */
-    struct repli_timer *call;            /* wakes the initiator; NULL if not queued */
+    struct repli_timer *wake;            /* wakes the initiator; NULL if not queued */
 };
 #define REPLI_BALLOT_LEN 8u
 /* Selects the replicas from the current schema and ring. `level` is the client's consistency level,
@@ -656,7 +649,7 @@ repli_vote_predicate repli_vote_agreed, repli_vote_has_rows, repli_vote_may_agre
     repli_vote_written;
 /* Selects the replicas that have responded without an error, whether or not they have agreed. */
 repli_vote_predicate repli_vote_is_cast;
-/* Counts a vote whose rows include the value that the acceptor has accepted, if any. A value that
+/* Selects a vote whose rows include the value that the acceptor has accepted, if any. A value that
  * was done before the request was sent is exempt, because every majority then has its rows. */
 repli_vote_predicate repli_vote_has_current_rows;
 /* Returns whether a majority has promised with such rows. Otherwise the merged rows may lack a
@@ -679,9 +672,9 @@ bool repli_round_must_sync_first(const struct repli_round *round);
 const struct repli_vote *repli_round_find_accepted(struct repli_round *round);
 
 /* Appends the round to its contention queue (contention_queue.c) unless it is queued already.
- * `call` fires when it reaches the front. All rounds of one transaction share the same timer. */
+ * `wake` fires when it reaches the front. All rounds of one transaction share the same timer. */
 void repli_contention_queue_enter(struct repl *repl, struct repli_round *round,
-                                  struct repli_timer *call);
+                                  struct repli_timer *wake);
 /* Returns the maximum remaining wait in the contention queue in nanoseconds, or 0 if the round may
  * start now. */
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *round);
@@ -715,7 +708,7 @@ BASE_MUST int repli_round_raise_timestamps(const struct repli_round *round,
                                            struct base_arena *arena, struct base_slice *out,
                                            struct base_err *err);
 
-/* The proposer. */
+/* The proposer (proposer.c). */
 
 /* Starts a lightweight transaction. Calls write->done once, possibly before returning. */
 void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns);

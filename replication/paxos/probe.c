@@ -1,10 +1,10 @@
 /* Probes, which tell a lost data centre from a contended partition.
  *
- * An acceptor does not answer a PREPARE that waits for a rival, and a transaction may wait for the
- * whole of its client's busy timeout. That must not apply to replicas that cannot be reached, which
- * the failure detector takes up to twenty seconds to notice. A transaction that is slow therefore
- * sends an ECHO to its replicas in other data centres. A member that has missed one is silent. It
- * is probed again until it answers, or until the failure detector takes over.
+ * An acceptor does not answer a PREPARE that waits for a competitor, and a transaction may wait for
+ * the whole of its client's busy timeout. That must not apply to replicas that cannot be reached,
+ * which the failure detector takes up to twenty seconds to notice. A transaction that is slow
+ * therefore sends an ECHO to its replicas in other data centres. A member that has missed one is
+ * silent. It is probed again until it answers, or until the failure detector takes over.
  *
  * Probes only make a transaction end before its deadline, so safety does not depend on them. */
 #include <stdlib.h>

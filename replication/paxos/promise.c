@@ -1,5 +1,5 @@
-/* The contents of a Paxos promise. As in Cassandra's Paxos v2, the response to a PREPARE carries the
- * rows that the proposer needs, which saves a round trip.
+/* The contents of a Paxos promise. As in Cassandra's Paxos v2, the response to a PREPARE carries
+ * the rows that the proposer needs, which saves a round trip.
  *
  * acceptor.c has already promised the ballot and copied the accepted value, so the rows are at
  * least as new as that value (invariant 4 of acceptor.c). This file then reads the rows, the

@@ -54,7 +54,8 @@ enum phase {
 };
 
 /* The allowed transitions. A proposal may end in any phase. Until it is writing, it may start again
- * at any time, because the contention queue also wakes a proposal that has stopped waiting for it. */
+ * at any time, because the contention queue also wakes a proposal that has stopped waiting for
+ * it. */
 #define RESTART (REPLI_TO(PHASE_WAITING) | REPLI_TO(PHASE_PREPARE))
 static const struct repli_phase phases[] = {
     [PHASE_WAITING] = {"waiting", RESTART},
@@ -95,7 +96,7 @@ struct repli_proposal {
     struct repli_level_write *level_write; /* or NULL; it may outlive the proposal */
     /* The ballot under which we first proposed it, and hash_replicas at that time. */
     uint64_t first_own_ballot, own_replicas_hash;
-    struct repli_timer deadline, retry_timer, split_timer;
+    struct repli_timer deadline, retry_timer, straggler_timer;
     uint64_t started_ns;
     size_t admitted;                /* bytes charged by repli_admit() */
     struct repl_reservation memory; /* for the rows in the promises */
@@ -124,7 +125,7 @@ static void proposal_free(struct repl *repl, struct repli_proposal *p)
     BASE_ASSERT(!p->write);
     repli_timer_disarm(repl, &p->deadline);
     repli_timer_disarm(repl, &p->retry_timer);
-    repli_timer_disarm(repl, &p->split_timer);
+    repli_timer_disarm(repl, &p->straggler_timer);
     if (p->level_write) {
         p->level_write->write.ctx = NULL;
         p->level_write->repeats_left = 0;
@@ -166,7 +167,7 @@ static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
 
-    /* The client's result makes further copies of the rows. */
+    /* Free the rows early, because building the client's result makes further copies of them. */
     for (size_t i = 0; i < p->round.vote_count; i++)
         base_buf_fini(&p->round.votes[i].response);
 
@@ -317,7 +318,7 @@ static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t
 static void propose(struct repl *repl, struct repli_proposal *p, enum proposed proposed,
                     struct base_slice mutation)
 {
-    /* Invariant 2. */
+    /* Invariant 2. The table of phases also ensures that these votes are promises. */
     BASE_ASSERT(repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_agreed));
 
     set_phase(repl, p, PHASE_ACCEPT);
@@ -558,8 +559,8 @@ static void complete_open_value(struct repl *repl, struct repli_proposal *p,
                                 const struct repli_vote *last, const struct repli_value *value)
 {
     /* Determine whether the open value is our own earlier proposal. If our value ends with a
-         * proposal id, equal bytes prove that. Without an id, another client may have proposed an
-         * identical mutation, so the ballot must be ours too. */
+     * proposal id, equal bytes prove that. Without an id, another client may have proposed an
+     * identical mutation, so the ballot must be ours too. */
     const bool is_own =
         p->effect != REPLI_EFFECT_NONE && base_slice_equal(last->promise.value, p->own_mutation) &&
         (value->mutation.len < p->own_mutation.len || last->promise.accepted == p->last_own_ballot);
@@ -568,7 +569,7 @@ static void complete_open_value(struct repl *repl, struct repli_proposal *p,
     int rc = base_arena_copy(&p->arena, last->promise.value, &mutation);
     if (rc == BASE_OK && value->is_local && !p->round.serial.local_only) {
         /* A global round is completing a LOCAL_SERIAL value, so acceptors in other data centres
-             * will hold it too. Replace its id with one that is not marked as local. */
+         * will hold it too. Replace its id with one that is not marked as local. */
         mutation.len = value->mutation.len;
         rc = append_id(p, &mutation);
     }
@@ -647,10 +648,11 @@ static void on_level_write_done(struct repl *repl, struct repli_level_write *w, 
 }
 
 /* Writes our chosen mutation at the client's consistency level, and responds to the client when
- * that write completes. The acceptances alone are not enough in two cases. First, reads that do
- * not wait for accepted values may have to see the mutation. Second, fewer replicas than the level
+ * that write completes. The acceptances alone are not enough in two cases. First, reads that do not
+ * wait for accepted values may have to see the mutation. Second, fewer replicas than the level
  * needs may have accepted it. A replica that rejected the ballot, after a restart or a promise to a
- * competitor, still applies a plain write. */
+ * competitor, still applies a plain write. `has_twin` is true if repli_paxos_commit() has started
+ * its own write of the mutation (repl_write.has_twin). */
 static void write_at_level(struct repl *repl, struct repli_proposal *p, bool has_twin)
 {
     struct repli_value value;
@@ -713,8 +715,9 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
                                     repli_round_count_votes(&p->round, REPLI_VOTE_ROWS_ONLY) >
                                 0;
 
-    /* A promise's lease may be shorter than the round trip to another data centre, so recovery
-     * rounds would outbid each other forever. They yield, and their acceptors back off. */
+    /* A promise's lease may be shorter than the round trip to another data centre, so two recovery
+     * rounds could preempt each other forever. A round that is rejected twice therefore ends, and
+     * its acceptor starts another after a longer delay. */
     const bool yields = p->is_recovery && p->waits && repl->has_several_dcs;
 
     p->waits = true;
@@ -776,7 +779,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         return;
 
     const bool met = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
-    repli_timer_disarm(repl, &p->split_timer);
+    repli_timer_disarm(repl, &p->straggler_timer);
     if (p->phase == PHASE_PREPARE && met) {
         check_local_promise(repl, p);
         return;
@@ -802,20 +805,21 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     } else if (!repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree)) {
         on_rejected(repl, p);
     } else if (p->standing && repli_round_count_votes(r, REPLI_VOTE_REFUSED)) {
-        /* All clients of a database wait for a leader, so it does not wait long for a frozen voter.
-         * Nor does it yield at once to a node that is cut off and keeps outbidding it. */
-        repli_timer_arm_after(repl, &p->split_timer, STRAGGLER_NS);
+        /* All clients of a database wait for its new leader, so the leader waits only briefly for
+         * an unresponsive acceptor. It does wait, because the rejection may be due to an isolated
+         * node that keeps raising its ballot. */
+        repli_timer_arm_after(repl, &p->straggler_timer, STRAGGLER_NS);
     } else if (repli_round_is_met(repl, r, &r->serial, repli_vote_is_cast)) {
         /* Giving up an ACCEPT can make the outcome unknown, whereas a PREPARE is just repeated. */
         const uint64_t wait_ns = p->phase == PHASE_ACCEPT ? REPLI_PAXOS_RECOVER_NS : STRAGGLER_NS;
-        repli_timer_arm_after(repl, &p->split_timer, repli_paxos_scale(repl, wait_ns));
+        repli_timer_arm_after(repl, &p->straggler_timer, repli_paxos_scale(repl, wait_ns));
     }
 }
 
 /* Gives up a phase whose result depends on a replica that may never respond. */
-static void on_split_timer(struct repl *repl, struct repli_timer *timer)
+static void on_straggler_timer(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, split_timer);
+    struct repli_proposal *p = BASE_CONTAINER(timer, struct repli_proposal, straggler_timer);
     if (is_counting_votes(p))
         on_rejected(repl, p);
 }
@@ -835,7 +839,7 @@ static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
     p->started_ns = repli_now(repl);
     p->deadline.fired = on_deadline;
     p->retry_timer.fired = on_retry;
-    p->split_timer.fired = on_split_timer;
+    p->straggler_timer.fired = on_straggler_timer;
     LIST_INSERT_HEAD(&subsystem->proposals, p, link);
     subsystem->proposal_count++;
     return p;

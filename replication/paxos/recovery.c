@@ -1,5 +1,7 @@
 /* Recovery of a Paxos acceptor that has lost state (decision 47).
  *
+ * This is unrelated to a recovery round (proposer.c), which completes one partition's open value.
+ *
  * A fence on one of the Paxos tables means that promises, accepted values or records of completed
  * rounds may be gone. An acceptor that voted regardless could help to choose a second value, so it
  * abstains until nothing depends on the lost state:
@@ -223,7 +225,7 @@ static void rewrite_reservation(struct repl *repl, struct repli_paxos_recovery *
     base_buf_reset(&r->group);
     const uint64_t upto =
         subsystem->reserved > subsystem->floor ? subsystem->reserved : subsystem->floor;
-    if (repli_paxos_put_reserved(&r->group, upto, subsystem->is_marked) != BASE_OK)
+    if (repli_paxos_put_reserved(&r->group, upto, subsystem->allows_long_leases) != BASE_OK)
         return;
     r->is_writing = true;
     r->written_quiet_ns = r->quiet_ns;

@@ -1,5 +1,6 @@
 /* The requests of the Paxos acceptor: admission, decoding and responses. A request comes from a
- * peer or from a proposer on this node, and both get the same response. acceptor.c decides on it. */
+ * peer or from a proposer on this node, and both get the same response. acceptor.c decides on
+ * it. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -119,18 +120,18 @@ void repli_request_reject(struct repl *repl, struct repli_paxos_request *request
 static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in)
 {
     uint64_t since_us = 0, lease_ms = 0;
-    uint8_t flags, rank = REPLI_RANK_ORDINARY;
+    uint8_t flags, priority = REPLI_PRIORITY_ORDINARY;
     if (!base_get_u64le(in, &request->previous_ballot) || !base_get_u8(in, &flags) ||
         (flags & REPLI_PREPARE_SUMMARY && !base_get_u64le(in, &since_us)) ||
         (flags & REPLI_PREPARE_LEASE &&
-         !(base_get_varint(in, &lease_ms) && base_get_u8(in, &rank))) ||
-        lease_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 || rank > REPLI_RANK_RESOLVER ||
+         !(base_get_varint(in, &lease_ms) && base_get_u8(in, &priority))) ||
+        lease_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 || priority > REPLI_PRIORITY_RESOLVER ||
         !base_get_bytes(in, &request->read_spec))
         return false;
 
     request->lease_ns = lease_ms * 1000000;
-    request->rank = (enum repli_rank)rank;
-    request->insists = flags & REPLI_PREPARE_INSISTS;
+    request->priority = (enum repli_priority)priority;
+    request->holds_leases = flags & REPLI_PREPARE_HOLDS_LEASES;
     request->since_us = (int64_t)since_us;
     request->needs_summary = flags & REPLI_PREPARE_SUMMARY;
     request->deep = flags & REPLI_PREPARE_DEEP;

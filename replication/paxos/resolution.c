@@ -6,12 +6,12 @@
  * value so that it can never accept the part: an abort record, or once more the value that it holds
  * from another proposer. The other partitions then accept abort records.
  *
- * Only the first part of each table, its "head", lists all partitions. The other parts are "linked"
- * and name their head. Each table has a head of its own because DROP TABLE deletes the table's
- * parts. The resolver of a linked part first asks the head and the partitions whose parts this node
- * holds. If the head has its part, the resolver starts again with the whole list. Otherwise the
- * transaction is complete or will never commit (invariant 2 of transaction.c), and these partitions
- * can be settled without the others. */
+ * Only the first part of each table, its "primary" (as in Percolator), lists all partitions. The
+ * other parts are "linked" and name their primary. Each table has a primary of its own because DROP
+ * TABLE deletes the table's parts. The resolver of a linked part first asks the primary and the
+ * partitions whose parts this node holds. If the primary has its part, the resolver starts again
+ * with the whole list. Otherwise the transaction is complete or will never commit (invariant 2 of
+ * transaction.c), and these partitions can be resolved without the others. */
 #include "base/consistency.h"
 #include "replication/paxos/transaction_private.h"
 #include "ring/members.h"
@@ -32,7 +32,6 @@ static void require_each_dc(struct repl *repl, struct repli_round *r)
     struct repl_outcome outcome = {0};
     if (repli_get_requirement(repl, r->placement, BASE_CL_EACH_QUORUM, false, &each, NULL) ==
             BASE_OK &&
-
         repli_check_alive(repl, &each, r->placement, r->range, true, &outcome) == BASE_OK)
         r->serial = each;
 }
@@ -45,8 +44,8 @@ void repli_txn_begin_resolution(struct repli_txn *t)
     if (may_miss_local_resolver(t))
         require_each_dc(t->repl, &t->parts[0].round);
 
-    t->insists = true;
-    t->rank = REPLI_RANK_RESOLVER;
+    t->retries_in_place = true;
+    t->priority = REPLI_PRIORITY_RESOLVER;
     t->lease_ns = REPLI_PAXOS_LEASE_NS + repli_paxos_get_allowance_ns(t->total);
     repli_txn_enter(t, PHASE_RESOLVE);
 }
@@ -132,13 +131,13 @@ static int put_abort_record(struct repli_txn *t, struct repli_part *part)
 
 static void start_resolver(struct repl *repl, const struct repli_value *value, bool is_local);
 
-/* Replaces a resolver that knows only some partitions by one that has the list of its head. */
-static void follow_head(struct repli_txn *t)
+/* Replaces a resolver that knows only some partitions by one that has the list of its primary. */
+static void follow_primary(struct repli_txn *t)
 {
-    struct repli_value head;
+    struct repli_value primary;
     repli_txn_release(t, false);
-    if (repli_value_get(t->parts[0].value, &head) && !head.is_linked)
-        start_resolver(t->repl, &head, t->is_local);
+    if (repli_value_get(t->parts[0].value, &primary) && !primary.is_linked)
+        start_resolver(t->repl, &primary, t->is_local);
     repli_txn_end(t, BASE_OK);
 }
 
@@ -155,7 +154,7 @@ static void rule_out_missing_parts(struct repli_txn *t)
         parts += t->parts[i].found == FOUND_PART;
     }
     if (rc == BASE_OK && !t->has_all && t->parts[0].found == FOUND_PART) {
-        follow_head(t);
+        follow_primary(t);
         return;
     }
 
@@ -215,17 +214,18 @@ static int add_listed_parts(struct repli_txn *t, const struct repli_value *value
     return t->part_count ? BASE_OK : BASE_E_NOTFOUND;
 }
 
-/* Adds a partition of the head's table, unless it is the head. */
+/* Adds a partition of the primary's table, unless it is the primary. */
 static int add_linked_part(struct repli_txn *t, struct base_slice pkey)
 {
-    const struct model_transaction_partition head = t->partitions[0];
-    return t->part_count == t->total || base_slice_equal(head.pkey, pkey)
+    const struct model_transaction_partition primary = t->partitions[0];
+    return t->part_count == t->total || base_slice_equal(primary.pkey, pkey)
                ? BASE_OK
-               : repli_txn_add_part(t, (struct model_transaction_partition){head.table_id, pkey});
+               : repli_txn_add_part(t,
+                                    (struct model_transaction_partition){primary.table_id, pkey});
 }
 
 /* Adds the partition of a linked value, and all others of its table whose parts this node holds.
- * Settling them one at a time would take a recovery delay for each. */
+ * Resolving them one at a time would take a recovery delay for each. */
 static int add_linked_parts(struct repli_txn *t, const struct repli_value *value)
 {
     BASE_TRY(add_linked_part(t, value->pkey));

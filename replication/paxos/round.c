@@ -519,7 +519,7 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, unsigned flags
         base_buf_add_le64(&body, (uint64_t)r->since_us);
     if (flags & REPLI_PREPARE_LEASE) {
         base_buf_add_varint(&body, r->lease_ns / 1000000);
-        base_buf_add_u8(&body, (uint8_t)r->rank);
+        base_buf_add_u8(&body, (uint8_t)r->priority);
     }
     base_buf_add_bytes(&body, read_spec);
     base_buf_add_slice(&body, mutation);

@@ -418,7 +418,7 @@ int repli_standing_find_other(const struct repl *repl, struct base_uuid table_id
                               struct base_slice pkey)
 {
     const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
-    if (!i || i->kept_until_ns <= repli_now(repl) || repli_is_self(repl, i->leader))
+    if (!i || i->leader_until_ns <= repli_now(repl) || repli_is_self(repl, i->leader))
         return -1;
     return ring_member_find(repl->ring, i->leader);
 }

@@ -84,12 +84,12 @@ int repli_paxos_put_done_record(struct base_buf *out, const struct base_uuid *ta
 /* Table id of the reservation row, which belongs to no user table or partition. */
 static const struct base_uuid reservation_table_id;
 
-int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved, bool is_marked)
+int repli_paxos_put_reserved(struct base_buf *out, uint64_t reserved, bool allows_long_leases)
 {
     uint8_t storage[REPLI_INTERNAL_PKEY_MAX];
     const struct base_slice pkey = repli_internal_pkey(storage, "reserved", strlen("reserved"));
     return repli_paxos_put_accepted(out, &reservation_table_id, pkey, reserved,
-                                    base_slice("\1", is_marked));
+                                    base_slice("\1", allows_long_leases));
 }
 
 /* Reading a partition's last done ballot. */
@@ -181,7 +181,7 @@ static int restore_state(struct repl *repl, struct base_slice found)
             return BASE_E_CORRUPT;
         if (base_uuid_equal(row.table_id, reservation_table_id)) {
             subsystem->floor = subsystem->reserved = row.ballot;
-            subsystem->is_marked = row.value.len > 0;
+            subsystem->allows_long_leases = row.value.len > 0;
             continue;
         }
 
@@ -239,7 +239,7 @@ static void finish_load(struct repl_store_op *store_op)
         rc = restore_state(repl, base_buf_view(&load->found));
     if (rc == BASE_OK) {
         subsystem->loaded = true;
-        if (subsystem->is_marked)
+        if (subsystem->allows_long_leases)
             repli_paxos_await_forgotten_leases(repl, true);
         repl->undecided--;
         repli_paxos_resume_reads(repl, &subsystem->reads_awaiting_load);

@@ -80,7 +80,7 @@ static void unlist_transaction(struct repl *repl, struct repli_txn *t)
 {
     repli_timer_disarm(repl, &t->deadline);
     repli_timer_disarm(repl, &t->retry_timer);
-    repli_timer_disarm(repl, &t->split_timer);
+    repli_timer_disarm(repl, &t->straggler_timer);
     LIST_REMOVE(t, link);
     repl->paxos->transaction_count--;
 }
@@ -183,7 +183,7 @@ void repli_txn_fail(struct repli_txn *t, int rc, const char *text)
 }
 
 /* Fails a client's transaction and returns true if it needs a data centre that cannot be reached,
- * because a busy timeout is meant only for rivals.  */
+ * because a busy timeout is meant only for competitors. */
 static bool fail_if_cut_off(struct repli_txn *t)
 {
     for (size_t i = 0; t->client && i < t->part_count; i++) {
@@ -228,7 +228,7 @@ static void on_retry(struct repl *repl, struct repli_timer *timer)
     struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, retry_timer);
     (void)repl;
 
-    /* A contention queue also calls a transaction that has stopped waiting for it. */
+    /* A contention queue also wakes a transaction that has stopped waiting for it. */
     if (t->phase == PHASE_WAITING)
         (t->effect != REPLI_EFFECT_NONE ? repli_txn_begin_resolution : repli_txn_begin_attempt)(t);
 }
@@ -289,8 +289,9 @@ static void on_majority_synced(struct repl *repl, struct repli_sync *sync, int r
     free_commit_write(repl, w);
 }
 
-/* The next transaction on these partitions waits for DONE, so the barrier is normally urgent. In a
- * series on different partitions, the next ACCEPT does the work of its SYNC. */
+/* Starts the sync barrier that precedes DONE. The next transaction on these partitions waits for
+ * DONE, so the barrier is normally urgent. In a series of transactions on different partitions it
+ * is lazy, because the next ACCEPT syncs the same commit logs anyway. */
 static void on_majority_written(struct repl_write *write)
 {
     struct commit_write *w = BASE_CONTAINER(write, struct commit_write, base.write);
@@ -325,8 +326,9 @@ static bool needs_level_write(const struct repl *repl, const struct repli_round 
             !repli_round_is_met(repl, r, &r->level, repli_vote_agreed));
 }
 
-/* Returns whether invariant 6 needs a write that the one to a majority includes, because the level
- * is a quorum or a majority is all replicas. A change feed would list a second write too. */
+/* Returns whether invariant 6 needs a write, and the write to a majority can serve as that, because
+ * the level is a quorum or a majority is all replicas. A second write would also appear a second
+ * time in a change feed. */
 static bool is_majority_the_level(const struct repl *repl, const struct repli_txn *t)
 {
     const bool is_quorum = t->level == BASE_CL_QUORUM || t->level == BASE_CL_LOCAL_QUORUM;
@@ -402,7 +404,10 @@ static void commit(struct repl *repl, struct repli_txn *t)
 
     t->references++;
     const bool writes_once = t->client && is_majority_the_level(repl, t);
-    const bool is_majority_first = writes_once || repl->has_several_dcs; /* it is then the twin */
+
+    /* If the write to a majority starts first, the one at the client's level can leave the other
+     * data centres to it (repl_write.has_twin). */
+    const bool is_majority_first = writes_once || repl->has_several_dcs;
     int rc = is_majority_first ? write_parts(repl, t, false, writes_once) : BASE_OK;
 
     const int level_rc = writes_once ? rc
@@ -470,7 +475,7 @@ bool repli_txn_plan(struct repli_txn *t)
 
 int repli_txn_describe(struct repli_txn *t, struct repli_part *part, bool is_aborted)
 {
-    const bool is_linked = is_aborted || part != &t->parts[part->head];
+    const bool is_linked = is_aborted || part != &t->parts[part->primary];
     const unsigned flags = (is_aborted ? REPLI_PART_ABORTED : 0u) |
                            (t->is_local ? REPLI_PART_LOCAL : 0u) |
                            (is_linked ? REPLI_PART_LINKED : 0u);
@@ -479,7 +484,7 @@ int repli_txn_describe(struct repli_txn *t, struct repli_part *part, bool is_abo
     base_buf_init_in_arena(&value, &t->arena, SIZE_MAX / 2);
     BASE_TRY(model_mutations_put_with_epoch(&value, part->value, part->round.epoch));
     BASE_TRY(repli_value_put_transaction(&value, t->id, flags,
-                                         &t->partitions[is_linked ? part->head : 0],
+                                         &t->partitions[is_linked ? part->primary : 0],
                                          is_linked ? t->total : t->part_count));
     part->value = base_buf_view(&value);
     return BASE_OK;
@@ -505,15 +510,17 @@ static unsigned get_prepare_flags(const struct repli_txn *t, const struct repli_
 
     const unsigned flags =
         REPLI_PREPARE_LEASE | (part->is_held ? REPLI_PREPARE_CONFIRM : 0u) |
-        (part->repetitions && t->rank != REPLI_RANK_ORDINARY ? REPLI_PREPARE_INSISTS : 0u);
+        (part->repetitions && t->priority != REPLI_PRIORITY_ORDINARY ? REPLI_PREPARE_HOLDS_LEASES
+                                                                     : 0u);
     if (t->phase == PHASE_RESOLVE)
         return flags | REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWN_TRANSACTION : 0u);
     return flags | REPLI_PREPARE_WAITS | REPLI_PREPARE_READS |
            (part->footprint.len ? REPLI_PREPARE_SUMMARY : 0u);
 }
 
-/* Sets the ballot of a part that needs a new promise. If rivals keep overtaking its requests, the
- * ballot is dated ahead by the time that the last request took. */
+/* Sets the ballot of a part that needs a new promise. If competitors keep getting higher ballots
+ * promised while its requests are in flight, the ballot is set ahead of the clock by the time that
+ * the last request took. */
 static void choose_ballot(struct repli_txn *t, struct repli_part *part)
 {
     struct repli_round *r = &part->round;
@@ -536,7 +543,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     if (is_preparing(t) && !part->is_held)
         choose_ballot(t, part);
 
-    /* Only a request for a new promise may have to wait for rivals (invariant 7). */
+    /* Only a request for a new promise may have to wait for competitors (invariant 7). */
     const bool waits = t->phase == PHASE_PREPARE && !part->is_held;
     const uint64_t limit_ns = repli_precise_now(repl) + t->timeout_ns;
     r->deadline_ns = waits || t->deadline_ns < limit_ns ? t->deadline_ns : limit_ns;
@@ -547,7 +554,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
 
     const unsigned flags = get_prepare_flags(t, part);
     r->lease_ns = t->lease_ns;
-    r->rank = t->rank;
+    r->priority = t->priority;
     r->since_us = t->since_us;
     return repli_round_prepare(
         repl, r, flags,
@@ -601,17 +608,19 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
     }
 
     /* The next PREPARE abandons the earlier ballot, but it may be long in coming. */
-    if (t->rank != REPLI_RANK_ORDINARY)
+    if (t->priority != REPLI_PRIORITY_ORDINARY)
         repli_txn_release(t, false);
 
     /* Two large transactions would keep displacing each other if the loser came back at once. */
-    const bool is_outranked = t->insists && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) > 0;
-    const bool is_outbid = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !is_outranked &&
-                           !r->outdated && t->effect == REPLI_EFFECT_NONE;
+    const bool must_yield =
+        t->retries_in_place && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) > 0;
+    const bool is_preempted = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !must_yield &&
+                              !r->outdated && t->effect == REPLI_EFFECT_NONE;
     const uint64_t delay_ns =
-        REPLI_TXN_RETRY_NS + (is_outranked ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
+        REPLI_TXN_RETRY_NS + (must_yield ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
 
-    repli_txn_retry(t, is_outbid ? 0 : delay_ns + base_random_u64(repl->ports.random) % delay_ns);
+    repli_txn_retry(t,
+                    is_preempted ? 0 : delay_ns + base_random_u64(repl->ports.random) % delay_ns);
 }
 
 /* Sends the requests that are due, and continues the transaction if its phase has ended. */
@@ -649,31 +658,31 @@ static bool is_counting_votes(const struct repli_txn *t)
 
 /* Returns whether a majority has voted but not agreed, so that the result depends on a replica that
  * may never respond. */
-static bool is_split(const struct repl *repl, const struct repli_part *part)
+static bool awaits_straggler(const struct repl *repl, const struct repli_part *part)
 {
     return part->state == PART_PENDING &&
            repli_round_is_met(repl, &part->round, &part->round.serial, repli_vote_is_cast);
 }
 
-static void on_split_timer(struct repl *repl, struct repli_timer *timer)
+static void on_straggler_timer(struct repl *repl, struct repli_timer *timer)
 {
-    struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, split_timer);
+    struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, straggler_timer);
     if (!is_counting_votes(t))
         return;
 
     for (size_t i = 0; i < t->part_count && !t->failed; i++)
-        if (is_split(repl, &t->parts[i]))
+        if (awaits_straggler(repl, &t->parts[i]))
             t->failed = &t->parts[i];
     advance(repl, t);
 }
 
 /* Returns whether a part whose ballot was rejected tries a higher one while the others keep their
- * promises. Starting all over would starve a transaction with many rivals. */
-static bool may_insist(const struct repli_txn *t, const struct repli_part *part)
+ * promises. Starting all over would starve a transaction with many competitors. */
+static bool may_retry_in_place(const struct repli_txn *t, const struct repli_part *part)
 {
     const struct repli_round *r = &part->round;
-    return t->insists && is_preparing(t) && !part->is_held && !r->outdated && !t->memory.is_short &&
-           repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 &&
+    return t->retries_in_place && is_preparing(t) && !part->is_held && !r->outdated &&
+           !t->memory.is_short && repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 &&
            repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) == 0;
 }
 
@@ -693,15 +702,17 @@ static void on_response(struct repl *repl, struct repli_round *r)
     if (!is_counting_votes(t) || part->state != PART_PENDING)
         return;
 
-    /* A new promise is cheap to ask for again. Other requests give the last replica some time. */
+    /* If the result depends on a straggler, a request for a new promise is treated as rejected,
+     * because it is cheap to repeat. Any other request waits for half a lease. */
     const bool is_agreed = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
     const bool is_open =
         !is_agreed && repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree);
-    if (is_open && !is_split(repl, part))
+    if (is_open && !awaits_straggler(repl, part))
         return;
     if (is_open && (!is_preparing(t) || part->is_held)) {
-        if (!repli_timer_is_armed(&t->split_timer))
-            repli_timer_arm_after(repl, &t->split_timer, repli_paxos_scale(repl, t->lease_ns / 2));
+        if (!repli_timer_is_armed(&t->straggler_timer))
+            repli_timer_arm_after(repl, &t->straggler_timer,
+                                  repli_paxos_scale(repl, t->lease_ns / 2));
         return;
     }
 
@@ -713,7 +724,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
         part->state = PART_AGREED;
         part->agreed_ns = repli_now(repl);
         t->open_bytes -= get_request_size(t, part);
-    } else if (may_insist(t, part)) {
+    } else if (may_retry_in_place(t, part)) {
         repeat_request(t, part);
     } else {
         part->state = PART_FAILED;
@@ -736,7 +747,7 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
     repli_txn_set_phase(t, phase);
     t->next_part = t->open_bytes = 0;
     t->repeated = t->failed = NULL;
-    repli_timer_disarm(repl, &t->split_timer);
+    repli_timer_disarm(repl, &t->straggler_timer);
 
     const bool proposes = !is_preparing(t) && phase != PHASE_CONFIRM;
     for (struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
@@ -745,7 +756,8 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
         part->repetitions = 0;
     }
 
-    /* Time that was spent stalled or waiting for rivals must not turn into an unknown outcome. */
+    /* Time that was spent stalled or waiting for competitors must not turn into an unknown
+     * outcome. */
     const uint64_t end_ns = repli_precise_now(repl) + t->timeout_ns + get_extra_time_ns(t);
     if (proposes && repli_now(repl) <= t->propose_by_ns && t->deadline_ns < end_ns)
         t->deadline_ns = end_ns;
@@ -782,7 +794,7 @@ struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
     t->is_in_series = repli_now(repl) < subsystem->series_until_ns;
     t->deadline.fired = on_deadline;
     t->retry_timer.fired = on_retry;
-    t->split_timer.fired = on_split_timer;
+    t->straggler_timer.fired = on_straggler_timer;
     return t;
 }
 
@@ -794,15 +806,16 @@ int repli_txn_add_part(struct repli_txn *t, struct model_transaction_partition p
     BASE_TRY(
         repli_make_empty_mutation(&t->arena, partition.table_id, partition.pkey, &empty_mutation));
 
-    const bool is_head =
+    const bool is_primary =
         index == 0 || !base_uuid_equal(t->partitions[index - 1].table_id, partition.table_id);
-    t->parts[index] = (struct repli_part){.of = t,
-                                          .head = is_head ? index : t->parts[index - 1].head,
-                                          .empty_mutation = empty_mutation,
-                                          .round = {.table_id = partition.table_id,
-                                                    .pkey = partition.pkey,
-                                                    .memory = &t->memory,
-                                                    .on_response = on_response}};
+    t->parts[index] =
+        (struct repli_part){.of = t,
+                            .primary = is_primary ? index : t->parts[index - 1].primary,
+                            .empty_mutation = empty_mutation,
+                            .round = {.table_id = partition.table_id,
+                                      .pkey = partition.pkey,
+                                      .memory = &t->memory,
+                                      .on_response = on_response}};
     t->partitions[t->part_count++] = partition;
     return BASE_OK;
 }

@@ -38,8 +38,8 @@ enum repli_part_state {
 /* What a resolution concludes from the promises of PHASE_RESOLVE. */
 enum repli_verdict {
     VERDICT_COMMIT, /* all parts were found, or a written one */
-    VERDICT_RETRY, /* abort, and start again: the client's transaction certainly has not committed */
-    VERDICT_ABORT, /* abort, although another node may have completed the transaction already */
+    VERDICT_RETRY,  /* abort and start again, because it certainly has not committed */
+    VERDICT_ABORT,  /* abort, although another node may have completed the transaction already */
 };
 
 /* What resolution found in a partition: no value of this transaction, its part, or its abort
@@ -50,14 +50,15 @@ enum repli_part_found { FOUND_NOTHING, FOUND_PART, FOUND_ABORT };
 struct repli_part {
     struct repli_round round;
     struct repli_txn *of;
-    /* The index of its head: the first of the consecutive partitions that have its table. */
-    size_t head;
+    /* The index of its primary, whose part lists all partitions (resolution.c). That is the first
+     * of the consecutive partitions that have its table. */
+    size_t primary;
     /* An empty mutation that names the partition, and the value to propose. */
     struct base_slice empty_mutation, value;
     struct base_buf read_spec; /* the encoded read commands, in the transaction's arena */
-    size_t opened_reads;       /* counts them while their rows are being opened */
-    size_t last_read;          /* 1 + the index of the last of them among the client's, or 0 */
-    /* A mutation that covers what the transaction may write in this partition. The acceptors
+    size_t opened_reads;       /* how many of those reads have had their rows opened */
+    size_t last_read;          /* 1 + the index of its last read among the client's reads, or 0 */
+    /* The write set: a mutation that covers what the transaction may write here. The acceptors
      * summarize the timestamps of the data that it would overwrite. Empty if unknown. */
     struct base_slice footprint;
     uint64_t sent_ns, agreed_ns; /* when the last request was sent, and when a majority agreed */
@@ -82,18 +83,18 @@ struct repli_txn {
     struct repli_part *parts;
     struct model_transaction_partition *partitions;
     size_t part_count, total;
-    size_t
-        size_units; /* the size of a client's writes, as the partitions that would take as long */
-    bool has_all;   /* only partitions of dropped tables are missing */
-    bool is_local;  /* majorities are those of LOCAL_SERIAL */
-    int level;      /* consistency level for invariant 6 */
+    /* The size of a client's writes, as the number of partitions that would take as long. */
+    size_t size_units;
+    bool has_all;  /* `parts` has all partitions, except those of dropped tables */
+    bool is_local; /* majorities are those of LOCAL_SERIAL */
+    int level;     /* the consistency level for invariant 6 of transaction.c */
 
     /* The current phase. Requests are sent to the parts in order. */
     enum repli_txn_phase phase;
     uint64_t ballot;   /* of the first PREPARE in each partition */
-    uint64_t lease_ns; /* that its PREPAREs ask for, before repli_paxos_scale() */
-    enum repli_rank rank;
-    bool insists;                /* a rejected PREPARE is repeated in its partition alone */
+    uint64_t lease_ns; /* the lease that its PREPAREs request, before repli_paxos_scale() */
+    enum repli_priority priority;
+    bool retries_in_place;       /* a rejected PREPARE is repeated in its partition alone */
     int64_t since_us;            /* for the summaries; it precedes the time of the commit */
     size_t next_part;            /* the index of the first part that has not been considered */
     size_t open_bytes;           /* of the requests that were sent and have no majority yet */
@@ -102,8 +103,8 @@ struct repli_txn {
     bool is_sending;             /* advance() is sending requests, and must not be re-entered */
     unsigned references;         /* in PHASE_COMMITTED: commit() and the writes in progress */
 
-    unsigned attempts;         /* begun for the client */
-    bool has_brief_footprints; /* each names only one row; see put_footprints() */
+    unsigned attempts;         /* the attempts that have begun for the client */
+    bool has_brief_footprints; /* each footprint has only one row; see put_footprints() */
     bool is_being_written;     /* the latest write of its mutations has started */
     bool is_in_series;         /* it began right after a commit, and no partition is contended */
     bool is_renewed;           /* the current attempt has renewed its promises */
@@ -112,14 +113,14 @@ struct repli_txn {
     enum repli_effect effect;   /* POSSIBLE from the first ACCEPT on, and always for a resolver */
     enum repli_verdict verdict; /* valid after PHASE_RESOLVE */
 
-    uint64_t timeout_ns; /* of a request that does not wait for rivals */
+    uint64_t timeout_ns; /* of a request that does not wait for competitors */
     /* A proposal that begins by `propose_by_ns` postpones the deadline, so that it can finish. */
     uint64_t started_ns, propose_by_ns, deadline_ns;
-    /* The duration of the client's requests that have paused, or 0 if there were none. They count
-     * as one request together with the one that follows them. */
+    /* The duration of the client's requests that have paused, or 0 if there were none. The latency
+     * metrics count them as one request together with the one that follows them. */
     uint64_t uncounted_ns;
     uint64_t proposed_epoch; /* of the client's ACCEPT */
-    struct repli_timer deadline, retry_timer, split_timer;
+    struct repli_timer deadline, retry_timer, straggler_timer;
     size_t admitted;                /* bytes charged by repli_admit() */
     struct repl_reservation memory; /* for the rows in the promises of all partitions */
 };

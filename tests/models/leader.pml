@@ -106,7 +106,7 @@ inline check_reader() { assert(view_until <= now || view == history) }
 
 /* Acceptors. */
 
-/* try_promise(), is_blocked_by_undecided() */
+/* try_promise(), find_blocker() */
 #ifdef NO_ACCEPTOR_LEASE
 #define MAY_PROMISE(a, p) (got[p].ballot > at[a].promised)
 #else
@@ -138,7 +138,7 @@ inline store(a, n) {
     fi
 }
 
-/* handle_accept(), keep_ballot(). A waiting PREPARE makes the acceptor withhold the lease. */
+/* handle_accept(), promise_standing_ballot(). A waiting PREPARE prevents the lease. */
 inline keep(a, n, grants) {
     if
     :: sent[n].rows ->

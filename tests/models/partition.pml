@@ -220,7 +220,7 @@ inline accept_value(peer) {
 #endif
     written[a] = !R.value || (written[a] && VALUE(a) == R.value);
     store[a].accepted = b;
-    promised[a] = b + (b < CHAIN); /* keep_ballot() */
+    promised[a] = b + (b < CHAIN); /* promise_standing_ballot() */
     copy(disk[a], store[a]);
 #ifdef CUTS
     reserved[a] = (b < CHAIN -> promised[a] : reserved[a]);
