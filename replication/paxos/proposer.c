@@ -392,7 +392,7 @@ static int hand_over_ballot(struct repli_proposal *p, struct base_err *err)
 
     struct base_reader in = base_reader(raised);
     const bool is_decoded = model_mutation_decode(&in, &m);
-    BASE_ASSERT(is_decoded && !p->may_be_accepted);
+    BASE_ASSERT(is_decoded && p->effect == REPLI_EFFECT_NONE);
     p->standing->newest_us = m.deletion.ts;
     p->standing->ballot = p->round.ballot;
     return BASE_OK;
