@@ -381,6 +381,7 @@ struct repl {
      * log. */
     size_t meta_ops;
     bool draining, closing, started;
+    bool is_departing; /* a decommission has reached its last step, and refuses clients' writes */
     /* This node was started from an old copy of its data directory, such as a backup, and may hold
      * rows whose tombstones the other replicas have purged (replication/repair/old_copy.c). Access
      * to user tables is refused while this is set. */

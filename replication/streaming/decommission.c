@@ -1,11 +1,13 @@
 /* Final step of decommission. Waits until this node's ranges have been streamed, its hints
  * delivered (or, for dead hosts, forwarded to a live member), its batchlog drained and its local
- * writes completed. Then hands over its change logs and proposes RING_CHANGE_REMOVE. */
+ * writes completed. Then hands over its change logs, finishes the writes that it coordinates, and
+ * proposes RING_CHANGE_REMOVE. */
 #include "base/health/degraded.h"
 #include "replication/gossip/gossip.h"
 #include "replication/gossip/rollback.h"
 #include "replication/replication.h"
 #include "replication/streaming/streaming_private.h"
+#include "replication/write/write.h"
 #include "ring/members.h"
 
 #define POLL_NS UINT64_C(50000000)
@@ -62,11 +64,18 @@ static void try_leave_ring(struct repl *repl, struct repli_timer *timer)
     const struct repl_stats *stats = &repl->stats;
     if (!repli_is_leaving(repl) || subsystem->removal.pending || repl->closing)
         return;
-    if (has_pending_ranges(repl->ring, repli_self_index(repl)) || stats->hints_bytes ||
-        stats->batches_kept || repl->store_writes || !repli_hand_over_logs(repl)) {
+
+    /* No member accepts a hint from a node that has left. A write that a replica has yet to confirm
+     * must therefore end first, and none may begin. */
+    const bool is_empty = !has_pending_ranges(repl->ring, repli_self_index(repl)) &&
+                          !stats->hints_bytes && !stats->batches_kept && !repl->store_writes &&
+                          repli_hand_over_logs(repl);
+    repl->is_departing |= is_empty;
+    if (!is_empty || repli_has_undelivered_writes(repl)) {
         repli_timer_arm_after(repl, timer, POLL_NS);
         return;
     }
+
     const struct ring_change removal = {.kind = RING_CHANGE_REMOVE,
                                         .host_id = repl->config.host_id,
                                         .since = repli_get_log_handover_epoch(repl)};

@@ -443,6 +443,11 @@ void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
         hint.done(repl, hint.ctx, rc, (struct repli_receipt){0});
 }
 
+bool repli_has_undelivered_writes(const struct repl *repl)
+{
+    return !LIST_EMPTY(&repl->writes->ops) || !LIST_EMPTY(&repl->hints->forwarded);
+}
+
 /* A HINT request, in which another node forwards a hint for this node to store. */
 
 static void hint_request_done(struct repl *repl, void *ctx, int rc, struct repli_receipt holder)

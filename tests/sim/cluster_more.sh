@@ -5,4 +5,7 @@ for seed in 21 726 774 1713; do # an unreachable leader, and writers without a l
     tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
 done
 tests/sim/cluster_sim --scene database --seed 1362 --runs 1 --quiet || exit # a join within a timeout
+for seed in 180 339; do # a coordinator leaves the cluster while a replica of its write is silent
+    tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
+done
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet
