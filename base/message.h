@@ -15,14 +15,15 @@ struct base_shared;
 struct base_versions {
     uint8_t least, greatest;
 };
-#define BASE_VERSION_LEAST 7
+#define BASE_VERSION_LEAST 8
 #define BASE_VERSION_GREATEST 9
-/* The latest version that changed a file format. Later ones changed only messages. */
+/* The latest version that changed a file format. Later ones changed only messages. A member's
+ * directory records this version, so that its former release still opens it after a refusal. */
 #define BASE_VERSION_OF_FORMATS 7
-/* The remedy in errors about a version below BASE_VERSION_LEAST, which is that of release 0.6.0. */
+/* The remedy in errors about a version below BASE_VERSION_LEAST, which is that of release 0.7.0. */
 #define BASE_UPGRADE_REMEDY                                                                        \
-    "first run release 0.6.0 on all members, until `ringlet describecluster` shows messages "      \
-    "version 7 on each"
+    "first run release 0.7.0 on all members, until `ringlet describecluster` shows messages "      \
+    "version 8 on each"
 #define BASE_VERSIONS ((struct base_versions){BASE_VERSION_LEAST, BASE_VERSION_GREATEST})
 
 enum base_message_flag {

@@ -103,7 +103,7 @@ static int load_identity(struct node *node, bool *is_changed, struct base_err *e
         BASE_TRY(check_catalog_is_new(node, err));
         *id = (struct cat_identity){.host_id = node_uuid_v4(node->random),
                                     .format_version = node->settings.is_cluster_member
-                                                          ? BASE_VERSION_LEAST
+                                                          ? BASE_VERSION_OF_FORMATS
                                                           : node_versions().greatest};
         snprintf(id->cluster_name, sizeof id->cluster_name, "%s", node->settings.cluster_name);
     } else {

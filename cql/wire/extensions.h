@@ -6,7 +6,7 @@
  * writes then succeed only once the acknowledging replicas have synced them. */
 #define CQL_SYNC_KEY "RINGLET_SYNC"
 
-/* A server lists this key in SUPPORTED if all members of its cluster serve relayed requests
+/* A server that lists this key in SUPPORTED serves relayed requests, as do the other members
  * (node/backend/relay.h). A client that names it in STARTUP may send larger writes, and its
  * AUTH_SUCCESS may have a ticket. It sends that as the authorization ID of its later logins to any
  * member, which then need not hash the password. */

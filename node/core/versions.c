@@ -52,9 +52,9 @@ int nodei_versions_check(struct node *node, struct base_err *err)
     if (node->identity.format_version > version)
         version = node->identity.format_version;
     if (rc == BASE_OK && version <= own) {
-        unsigned written = BASE_VERSION_LEAST; /* its formats have no gate */
-        if (!node->settings.is_cluster_member)
-            written = own == BASE_VERSION_GREATEST ? BASE_VERSION_OF_FORMATS : own;
+        unsigned written = BASE_VERSION_OF_FORMATS; /* its formats have no gate */
+        if (!node->settings.is_cluster_member && own != BASE_VERSION_GREATEST)
+            written = own;
         if (node->identity.format_version < written)
             node->identity.format_version = written;
         return BASE_OK;

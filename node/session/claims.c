@@ -9,7 +9,7 @@
 
 static void report_on_loop(void *line, struct repl *repl)
 {
-    if (repl && repl_has_feature(repl, REPL_FEATURE_RELAY))
+    if (repl)
         repl_report_statement(repl, base_buf_view(line));
 }
 

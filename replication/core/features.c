@@ -27,9 +27,6 @@
 #include <stdio.h>
 
 const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
-    [REPL_FEATURE_LEADER] = {"leaders of databases", 8},
-    [REPL_FEATURE_RELAY] = {"relayed requests", 8},
-    [REPL_FEATURE_VOTE_COUNTER] = {"vote counters", 8},
     [REPL_FEATURE_LOSS_COUNTS] = {"copies after the loss of replicas", 9},
     [REPL_FEATURE_PAGE_DELTAS] = {"page deltas", 9},
     [REPL_FEATURE_FORWARDING] = {"forwarded writes", 9},

@@ -307,13 +307,10 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
-    REPL_FEATURE_LEADER,       /* replication/leader/ */
-    REPL_FEATURE_RELAY,        /* node/backend/relay.h */
-    REPL_FEATURE_VOTE_COUNTER, /* replication/gossip/rollback.h */
-    REPL_FEATURE_LOSS_COUNTS,  /* invariant 7 of ring/moves.c, which tests the version itself */
-    REPL_FEATURE_PAGE_DELTAS,  /* model/page/delta.h */
-    REPL_FEATURE_FORWARDING,   /* replication/core/forward.h, custody and the gossip of lags */
-    REPL_FEATURE_TEST_ONLY,    /* for tests */
+    REPL_FEATURE_LOSS_COUNTS, /* invariant 7 of ring/moves.c, which tests the version itself */
+    REPL_FEATURE_PAGE_DELTAS, /* model/page/delta.h */
+    REPL_FEATURE_FORWARDING,  /* replication/core/forward.h, custody and the gossip of lags */
+    REPL_FEATURE_TEST_ONLY,   /* for tests */
     REPL_FEATURE_COUNT,
 };
 struct repl_feature_info {

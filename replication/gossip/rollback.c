@@ -62,7 +62,7 @@ static struct peer *get_peer(struct repli_rollback *r, struct base_uuid host_id)
 static bool is_active(const struct repl *repl)
 {
     return repl->rollback && repl->started && !repl->draining && !repl->closing &&
-           !repl->is_refused && repl_has_feature(repl, REPL_FEATURE_VOTE_COUNTER);
+           !repl->is_refused;
 }
 
 static void schedule_step(struct repl *repl)

@@ -369,7 +369,7 @@ static int route(struct repl *repl, struct repli_leader_request *r, struct base_
     if (!head)
         return base_err_set(err, BASE_E_STALE, "the database's head no longer exists");
 
-    if (!replicas || !replicas->count || !repl_has_feature(repl, REPL_FEATURE_LEADER))
+    if (!replicas || !replicas->count)
         return base_err_set(err, BASE_E_BUSY, "the database has no leader");
 
     /* A replica with a wrong clock serves the clients of other nodes, as it does for any write. */

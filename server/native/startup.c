@@ -12,7 +12,6 @@
 #include "cql/wire/extensions.h"
 #include "features/auth/auth.h"
 #include "node/core/parts.h"
-#include "replication/replication.h"
 #include "server/native/native_private.h"
 
 static const char authenticator_class[] = "org.apache.cassandra.auth.PasswordAuthenticator";
@@ -33,11 +32,10 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
         {BASE_SLICE_LIT(CQL_SYNC_KEY), NULL, 0},
         {BASE_SLICE_LIT(CQL_RELAY_KEY), NULL, 0},
     };
-    const bool relays = repl_has_feature(conn->native->node->cluster->repl, REPL_FEATURE_RELAY);
 
     struct base_buf body;
     base_buf_init(&body, 4096);
-    if (cql_wire_put_multimap(&body, entries, BASE_COUNT(entries) - !relays) == BASE_OK)
+    if (cql_wire_put_multimap(&body, entries, BASE_COUNT(entries)) == BASE_OK)
         serveri_conn_respond(conn, CQL_OPCODE_SUPPORTED, m->stream, base_buf_view(&body));
     else
         serveri_conn_close_after_flush(conn);
