@@ -1,6 +1,6 @@
 /* Batches, the form in which a device sends rows to a Ringlet cluster (docs/formats/push_batch.md).
  *
- * A batch is the only bound value of a QUERY message with the text PUSH_BATCH_REQUEST. The result
+ * A batch is the first bound value of a QUERY message with the text PUSH_BATCH_REQUEST. The result
  * has one row with one blob, which is empty if the batch was written, and otherwise gives the
  * reason for which its rows are at fault. Nothing was written then, and a second row may list
  * those rows (cql_rows.faults). Any other failure is an error
@@ -13,7 +13,10 @@
 #include "cql/modify/rows.h"
 #include "features/push/receipt.h"
 
-#define PUSH_BATCH_REQUEST "RINGLET PUSH"
+#define PUSH_BATCH_REQUEST "RINGLET PUSH 2"
+/* The request of release 0.5.0. A node refuses it, because after a syntax error that device would
+ * send CQL, whose writes are not synced. */
+#define PUSH_RETIRED_REQUEST "RINGLET PUSH"
 
 /* Returns the reason why rows cannot be pushed from or to `table`, or NULL if they can. The reason
  * is a static clause that begins with "it" or "its". */

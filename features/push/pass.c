@@ -725,8 +725,8 @@ static int check_confidence(const struct pass *p)
     if (frees && state->receipt.issuer && !p->contact.has_receipts)
         return base_err_set(
             p->err, BASE_E_INVALID,
-            "no rows were freed, because the node runs an older release than before; "
-            "upgrade it, or pass --resend if the cluster was rolled back");
+            "no rows were freed, because the server is no longer a Ringlet node; pass --resend "
+            "if it has replaced the cluster");
     if (frees && p->contact.response.is_unreplicated)
         return base_err_set(p->err, BASE_E_INVALID,
                             "no rows were freed, because a restore of one node would lose them "

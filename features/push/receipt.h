@@ -1,15 +1,13 @@
 /* Receipts, by which a device notices that a Ringlet cluster has lost acknowledged rows, as after a
  * restore (docs/decisions/0125-push-receipts.md).
  *
- * A request with the text PUSH_RECEIPT_REQUEST is that of batch.h, with the device's latest receipt
- * as a second value. A further byte there requests a sample. If the batch was written, the result's
- * second row is a struct push_response. The structs are encoded with node_outbox_put_numbers(). */
+ * The second value of a request (batch.h) is the device's latest receipt. A further byte there
+ * requests a sample. If the batch was written, the result's second row is a struct push_response.
+ * The structs are encoded with node_outbox_put_numbers(). */
 #ifndef FEATURES_PUSH_RECEIPT_H
 #define FEATURES_PUSH_RECEIPT_H
 
 #include <stdint.h>
-
-#define PUSH_RECEIPT_REQUEST "RINGLET PUSH 2"
 
 /* The proof of an acknowledged batch, and thereby of the device's earlier ones. */
 struct push_receipt {

@@ -207,11 +207,10 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     base_buf_add(&receipt, "", t->wants_sample);
     struct cql_value values[] = {{CQL_VALUE_SET, base_buf_view(&blob)},
                                  {CQL_VALUE_SET, base_buf_view(&receipt)}};
-    const char *text = t->has_receipts ? PUSH_RECEIPT_REQUEST : PUSH_BATCH_REQUEST;
-    const struct cql_query query = {.text = base_slice_str(text),
+    const struct cql_query query = {.text = BASE_SLICE_LIT(PUSH_BATCH_REQUEST),
                                     .options = {.consistency = (uint16_t)t->consistency,
                                                 .values = values,
-                                                .value_count = 1u + t->has_receipts,
+                                                .value_count = BASE_COUNT(values),
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct driver_reply reply;
     rc = driver_uplink_query(&t->uplink, &t->arena, &query, &reply, err);
@@ -224,7 +223,7 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     struct base_reader rows = base_reader(reply.result.rows);
     struct cql_value value;
     if (reply.result.column_count != 1 || !cql_next_row(&rows, &value, 1) ||
-        (t->has_receipts && !value.bytes.len && !read_response(t, &rows)))
+        (!value.bytes.len && !read_response(t, &rows)))
         return base_err_set(err, BASE_E_CORRUPT, "the server's response to a batch is malformed");
 
     struct cql_value list;
@@ -240,14 +239,10 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
 static int prepare_target(struct push_target *t, bool may_create, struct base_err *err)
 {
     BASE_TRY(pushi_target_find_table(t, may_create, err));
-    t->has_receipts |= t->probed_connection != t->uplink.connection_count;
-    if (t->has_receipts && *get_honored(t) != hash_receipt(t)) {
+    t->takes_batches |= t->probed_connection != t->uplink.connection_count;
+    if (t->takes_batches && *get_honored(t) != hash_receipt(t)) {
         bool is_row_fault;
-        int rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
-        if (rc == BASE_E_SYNTAX) {
-            t->has_receipts = false;
-            rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
-        }
+        const int rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
         if (rc != BASE_OK && rc != BASE_E_SYNTAX)
             return rc;
         t->takes_batches = rc == BASE_OK;
@@ -258,9 +253,9 @@ static int prepare_target(struct push_target *t, bool may_create, struct base_er
         const struct model_column *column = &t->from->columns[i];
         if (column->type->kind == MODEL_TYPE_LIST && model_type_is_multicell(column->type))
             return base_err_set(err, BASE_E_INVALID,
-                                "cannot push the unfrozen list %.*s to Apache Cassandra or an "
-                                "earlier release of Ringlet, because a repeated write would "
-                                "duplicate its elements; use a frozen list, a set or a map",
+                                "cannot push the unfrozen list %.*s to Apache Cassandra, because a "
+                                "repeated write would duplicate its elements; use a frozen list, "
+                                "a set or a map",
                                 BASE_SLICE_ARG(column->name));
     }
     base_err_clear(err);
@@ -289,7 +284,7 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
 
     t->table_id = t->to->id;
     *out = (struct push_contact){driver_uplink_get_time_us(&t->uplink), t->table_id, t->response,
-                                 t->has_receipts, t->to->options.gc_grace_s};
+                                 t->takes_batches, t->to->options.gc_grace_s};
     if (out->response.write_us < out->now_us)
         out->response.write_us = out->now_us;
 

@@ -17,9 +17,8 @@ struct push_target {
     struct driver_uplink uplink;
     struct base_arena arena; /* is reset by each call */
 
-    /* Whether the server understands PUSH_BATCH_REQUEST and PUSH_RECEIPT_REQUEST, and the
-     * connection that has shown it. */
-    bool takes_batches, has_receipts;
+    /* Whether the server understands PUSH_BATCH_REQUEST, and the connection that has shown it. */
+    bool takes_batches;
     uint64_t probed_connection;
     /* Hashes of receipts that need not be presented again, by their generations. */
     uint64_t honored[64];

@@ -148,7 +148,7 @@ struct serveri_native_request {
     struct cql_batch_request batch;
     bool is_relayed;           /* a QUERY with the text NODE_RELAY_REQUEST */
     struct base_slice relayed; /* its value */
-    bool is_push;            /* a QUERY with the text PUSH_BATCH_REQUEST or PUSH_RECEIPT_REQUEST */
+    bool is_push;            /* a QUERY with the text PUSH_BATCH_REQUEST or PUSH_RETIRED_REQUEST */
     struct push_batch *push; /* its batch, once it has been opened */
     /* The statements and the schema that the request is bound to. */
     struct model_schema *schema;             /* QUERY, BATCH */

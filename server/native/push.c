@@ -16,19 +16,13 @@
 /* The memory that a batch needs for each byte of its size: the body, the rows and the mutations. */
 enum { MEMORY_FACTOR = 3 };
 
-static bool has_receipt(const struct serveri_native_request *r)
-{
-    return base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_RECEIPT_REQUEST));
-}
-
 /* Reads the header of the request's batch into r->push. */
 static int open_batch(struct serveri_native_request *r, struct base_err *err)
 {
     struct cql_query_options *options = &r->options;
-    if (options->value_count != 1u + has_receipt(r) || options->values[0].state != CQL_VALUE_SET)
+    if (options->value_count != 2 || options->values[0].state != CQL_VALUE_SET)
         return base_err_set(err, BASE_E_INVALID,
-                            PUSH_BATCH_REQUEST " takes one value, and " PUSH_RECEIPT_REQUEST
-                                               " two");
+                            "a push takes a batch and a receipt; upgrade this client");
     if (!(r->push = base_arena_alloc(&r->arena, sizeof *r->push)))
         return base_err_no_memory(err, NULL);
 
@@ -88,7 +82,7 @@ void serveri_push_finish(struct serveri_native_request *r)
     }
 
     /* An exchange that has started responds itself, and may have ended the request already. */
-    if (exec->rc == BASE_OK && has_receipt(r)) {
+    if (exec->rc == BASE_OK) {
         const int rc = serveri_receipt_exchange(r, &exec->err);
         if (rc == BASE_OK)
             return;

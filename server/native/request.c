@@ -896,7 +896,7 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
 
     /* A traced request runs on the loop, which a batch of rows must not hold up. */
     r->is_push = base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST)) ||
-                 base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_RECEIPT_REQUEST));
+                 base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_RETIRED_REQUEST));
     if (!r->is_push)
         trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
     drive_request(r, false);
