@@ -93,7 +93,7 @@ BASE_MUST int node_wait_ready(struct node_session *session, struct base_err *err
 /* Returns true if the node is a client of a cassandra:// address. */
 bool node_is_foreign(const struct node *node);
 /* Returns true if it also sends every read and write as CQL, because the server is Apache Cassandra
- * or a cluster that cannot serve relayed requests (node/backend/relay.h). */
+ * or the URL has `extensions=0`. */
 bool node_is_cql_only(const struct node *node);
 /* Makes later opens of the node's location connect afresh, and returns UNAVAILABLE. */
 BASE_MUST int node_report_replaced_cluster(struct node *node, struct base_err *err);

@@ -40,8 +40,9 @@ static bool has_own_order(const struct model_table *table)
     return false;
 }
 
-static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bool is_cassandra)
+static int plan_table(struct vtab_move_plan *plan, struct model_table *table)
 {
+    const bool is_cassandra = node_is_cql_only(node_session_node(plan->to));
     const bool is_over_cql = node_is_foreign(node_session_node(plan->to));
     const bool is_shared = !node_is_owned_by(table, ".") &&
                            !node_is_abandoned_table(table, node_dir(node_session_node(plan->from)));
@@ -60,8 +61,7 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bo
          "CREATE VIRTUAL TABLE with IF NOT EXISTS, it loses NOT NULL, DEFAULT, ON CONFLICT ABORT, "
          "allow_filtering and the order of its columns, and DATETIME(6) becomes an integer");
     note(&plan->losses,
-         node_is_cql_only(node_session_node(plan->to)) &&
-             !model_table_get_sql_definition(table).len && has_own_order(table),
+         is_cassandra && !model_table_get_sql_definition(table).len && has_own_order(table),
          table->name,
          "over plain CQL, SELECT * returns the key first, and the other columns by name");
     return node_remove_owning_db(&plan->schema->arena, table);
@@ -71,9 +71,8 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table, bo
 static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *keyspace,
                          const struct vtabi_host *target, bool is_resumed)
 {
-    const bool is_cassandra = node_check_stores_extensions(plan->to, NULL) == BASE_E_INVALID;
     for (size_t i = 0; i < keyspace->table_count; i++)
-        BASE_TRY(plan_table(plan, EDIT(model_table, keyspace->tables[i]), is_cassandra));
+        BASE_TRY(plan_table(plan, EDIT(model_table, keyspace->tables[i])));
 
     keyspace->name = base_slice_str(target->keyspace);
     for (size_t i = 0; i < keyspace->type_count; i++) {

@@ -29,27 +29,6 @@ struct cdc_events {
 
 /* The merge's port, and its errors. */
 
-/* Replaces feed->latest_schema if the responses to the calls may need a newer one. */
-static int update_latest_schema(struct cdc_events *feed, const struct node_log_call *calls,
-                                size_t count, struct base_err *err)
-{
-    struct node *node = node_session_node(feed->session);
-    const struct node_backend *backend = node->backend;
-    struct model_schema *schema;
-    uint64_t epoch = 0;
-    for (size_t i = 0; backend->fetch_log_schema && i < count; i++)
-        epoch = calls[i].epoch > epoch ? calls[i].epoch : epoch;
-    if (!backend->fetch_log_schema)
-        schema = node_schema(node);
-    else if (epoch > feed->latest_schema->epoch)
-        BASE_TRY(backend->fetch_log_schema(feed->session, epoch, &schema, err));
-    else
-        return BASE_OK;
-    model_schema_release(feed->latest_schema);
-    feed->latest_schema = schema;
-    return BASE_OK;
-}
-
 static int call_backend(struct cdci_feed_port *port, struct node_log_call *calls, size_t count,
                         struct base_err *err)
 {
@@ -65,7 +44,12 @@ static int call_backend(struct cdci_feed_port *port, struct node_log_call *calls
         backend = node_session_node(session)->backend;
         rc = backend->call_logs(session, calls, count, err);
     } while (rc == BASE_E_CLOSED && backend != node_session_node(session)->backend);
-    return rc == BASE_OK ? update_latest_schema(feed, calls, count, err) : rc;
+    BASE_TRY(rc);
+
+    /* The responses may need a newer schema, which the node now has. */
+    model_schema_release(feed->latest_schema);
+    feed->latest_schema = node_schema(node_session_node(session));
+    return BASE_OK;
 }
 
 static uint64_t get_wall_ns(struct cdci_feed_port *port)
@@ -140,29 +124,23 @@ static const struct model_table *look_up_table(const struct model_schema *schema
     return table;
 }
 
-/* Sets *out to the schema in which to look up a table. With `is_forced`, it includes the latest
- * changes of other clients. The caller releases it. It is NULL after a failure. */
-static int find_schema(struct node_session *session, bool is_forced, struct model_schema **out,
-                       struct base_err *err)
-{
-    const struct node_backend *backend = node_session_node(session)->backend;
-    if (backend && backend->fetch_log_schema)
-        return backend->fetch_log_schema(session, 0, out, err);
-    const int rc = node_refresh_schema(session, is_forced, err);
-    *out = rc == BASE_OK ? node_schema(node_session_node(session)) : NULL;
-    return rc;
-}
-
 /* Sets *table, and *schema to a snapshot that contains it. The caller releases the snapshot, which
  * is NULL after a failure. */
 static int find_table(struct node_session *session, struct base_slice name,
                       struct model_schema **schema, const struct model_table **table,
                       struct base_err *err)
 {
+    struct node *node = node_session_node(session);
     *schema = NULL;
-    /* Another client may have just created the table or enabled its feed. */
-    for (int is_forced = 0; is_forced < 2; is_forced++) {
-        BASE_TRY(find_schema(session, is_forced, schema, err));
+    if (node_is_cql_only(node))
+        return base_err_set(err, BASE_E_INVALID,
+                            "plain CQL has no change feeds; they need a Ringlet cluster");
+
+    /* Another client may have just created the table or enabled its feed. Over cassandra://, the
+     * cached schema may also have a table that has been replaced. */
+    for (int is_forced = node_is_foreign(node); is_forced < 2; is_forced++) {
+        BASE_TRY(node_refresh_schema(session, is_forced, err));
+        *schema = node_schema(node);
         *table = look_up_table(*schema, node_session_keyspace(session), name);
         if (*table && ((*table)->options.cdc || is_forced))
             return BASE_OK;

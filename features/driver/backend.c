@@ -89,9 +89,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
 #define SHARED_OPERATIONS                                                                          \
     .reads_ahead = 16, .evaluates_remotely = true, .wait = wait_ready, .check_table = check_table, \
     .release_stream = node_pages_release_stream, .refresh_schema = driveri_refresh_schema,         \
-    .change = change_schema, .call_logs = driveri_call_logs,                                       \
-    .fetch_log_schema = driveri_fetch_log_schema, .query = driveri_query,                          \
-    .prepare = driveri_prepare, .relay_statement = driveri_relay_statement,                        \
+    .change = change_schema, .query = driveri_query, .prepare = driveri_prepare,                   \
     .request_sizes = driveri_request_sizes, .discover_table = driveri_discover_table,              \
     .read_time = driveri_read_time
 
@@ -121,5 +119,7 @@ const struct node_backend driveri_relayed_backend = {
     .read = node_relay_read,
     .relay = driveri_relay,
     .abandon_relayed = driveri_abandon_relayed,
+    .call_logs = driveri_call_logs,
+    .relay_statement = driveri_relay_statement,
     .call_leader = node_relay_call_leader,
 };

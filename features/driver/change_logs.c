@@ -1,12 +1,8 @@
-/* The client's side of change logs over the native protocol (node/backend/backend.h).
- *
- * The logs identify tables and columns by the IDs that the cluster has assigned. The backend's own
- * schema comes from DESCRIBE and has other IDs, so a reader fetches the cluster's schema. */
+/* The client's side of change logs over the native protocol (node/backend/backend.h). */
 #include <unistd.h>
 
 #include "base/consistency.h"
 #include "features/driver/driver_private.h"
-#include "model/schema/schema.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
 
@@ -35,24 +31,11 @@ static int send_request(struct node_session *session, const char *text,
     const int rc = driveri_run_on_schema_host(f, &query, session, arena, &reply, err);
     driveri_note_response(f);
 
-    if (rc == BASE_E_SYNTAX)
-        return base_err_set(err, BASE_E_INVALID,
-                            "the server has no change feeds; it is Apache Cassandra or an earlier "
-                            "release of Ringlet");
     BASE_TRY(rc);
     *rows = base_reader(reply.result.rows);
     return reply.result.kind == CQL_RESULT_ROWS && reply.result.column_count == 1
                ? BASE_OK
                : report_malformed_result(err);
-}
-
-static bool get_row(struct base_reader *rows, struct base_slice *bytes)
-{
-    struct cql_value cell;
-    if (!cql_next_row(rows, &cell, 1) || cell.state != CQL_VALUE_SET)
-        return false;
-    *bytes = cell.bytes;
-    return true;
 }
 
 /* Calls. */
@@ -70,15 +53,21 @@ static int put_call(const struct node_log_call *call, struct base_arena *arena,
     return BASE_OK;
 }
 
-static int get_result(struct base_reader *rows, struct node_log_call *call, struct base_err *err)
+/* Sets the result of `call` from the next row, and raises *epoch to that of its responder. */
+static int get_result(struct base_reader *rows, struct node_log_call *call, uint64_t *epoch,
+                      struct base_err *err)
 {
-    struct base_slice row;
+    struct cql_value cell;
+    if (!cql_next_row(rows, &cell, 1) || cell.state != CQL_VALUE_SET)
+        return report_malformed_result(err);
+
+    struct base_reader in = base_reader(cell.bytes);
+    uint64_t responder_epoch;
     uint8_t code;
-    if (!get_row(rows, &row))
+    if (!base_get_u8(&in, &code) || !base_get_u64le(&in, &responder_epoch))
         return report_malformed_result(err);
-    struct base_reader in = base_reader(row);
-    if (!base_get_u8(&in, &code) || !base_get_u64le(&in, &call->epoch))
-        return report_malformed_result(err);
+    *epoch = responder_epoch > *epoch ? responder_epoch : *epoch;
+
     /* CLOSED means that a node is stopping, which is temporary for this client. */
     call->rc = code == BASE_E_CLOSED ? BASE_E_UNAVAILABLE : code;
     base_buf_reset(call->response);
@@ -89,7 +78,7 @@ static int get_result(struct base_reader *rows, struct node_log_call *call, stru
 
 /* Executes at most NODE_RELAY_CALLS_MAX calls in one request. */
 static int relay_calls(struct node_session *session, struct node_log_call *calls, size_t count,
-                       struct base_err *err)
+                       uint64_t *epoch, struct base_err *err)
 {
     struct cql_value values[NODE_RELAY_CALLS_MAX];
     struct base_reader rows;
@@ -101,56 +90,41 @@ static int relay_calls(struct node_session *session, struct node_log_call *calls
     if (rc == BASE_OK)
         rc = send_request(session, NODE_RELAY_CALLS, values, count, &arena, &rows, err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
-        rc = get_result(&rows, &calls[i], err);
+        rc = get_result(&rows, &calls[i], epoch, err);
     base_arena_fini(&arena);
     return rc;
 }
 
-int driveri_call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
-                      struct base_err *err)
+/* Waits until the client's schema has reached `epoch`. The node that supplies the schema may be
+ * behind the member that has responded. */
+static int await_schema(struct node_session *session, uint64_t epoch, struct base_err *err)
 {
-    for (size_t at = 0; at < count; at += NODE_RELAY_CALLS_MAX)
-        BASE_TRY(relay_calls(session, calls + at,
-                             count - at < NODE_RELAY_CALLS_MAX ? count - at : NODE_RELAY_CALLS_MAX,
-                             err));
-    return BASE_OK;
-}
-
-/* The schema. */
-
-static int fetch_schema(struct node_session *session, struct model_schema **out,
-                        struct base_err *err)
-{
-    struct base_reader rows;
-    struct base_slice bytes;
-    struct base_arena arena;
-    *out = NULL;
-    base_arena_init(&arena);
-    int rc = send_request(session, NODE_RELAY_SCHEMA, NULL, 0, &arena, &rows, err);
-    if (rc == BASE_OK)
-        rc = get_row(&rows, &bytes) ? model_schema_decode(bytes, out, err)
-                                    : report_malformed_result(err);
-    base_arena_fini(&arena);
-    return rc;
-}
-
-int driveri_fetch_log_schema(struct node_session *session, uint64_t epoch,
-                             struct model_schema **out, struct base_err *err)
-{
-    const struct node *node = node_session_node(session);
+    struct node *node = node_session_node(session);
     const uint64_t end_ns = base_clock_mono(node->clock).ns + node->settings.metadata_timeout_ns;
-    int rc;
-    while ((rc = fetch_schema(session, out, err)) == BASE_OK && (*out)->epoch < epoch) {
-        model_schema_release(*out);
-        *out = NULL;
+
+    while (node_schema_epoch(node) < epoch) {
         if (node_interrupted(session))
             return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
         if (base_clock_mono(node->clock).ns > end_ns)
             return base_err_set(err, BASE_E_UNAVAILABLE,
                                 "the server has not received the latest schema yet; retry");
-        usleep(SCHEMA_RETRY_US);
+
+        BASE_TRY(driveri_refresh_schema(node, session, true, err));
+        if (node_schema_epoch(node) < epoch)
+            usleep(SCHEMA_RETRY_US);
     }
-    return rc;
+    return BASE_OK;
+}
+
+int driveri_call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
+                      struct base_err *err)
+{
+    uint64_t epoch = 0;
+    for (size_t at = 0; at < count; at += NODE_RELAY_CALLS_MAX)
+        BASE_TRY(relay_calls(session, calls + at,
+                             count - at < NODE_RELAY_CALLS_MAX ? count - at : NODE_RELAY_CALLS_MAX,
+                             &epoch, err));
+    return await_schema(session, epoch, err);
 }
 
 /* The slow-query log uses the same kind of request. */
@@ -161,8 +135,7 @@ bool driveri_relay_statement(struct node_session *session, struct base_slice lin
     struct base_arena arena;
     struct base_reader rows;
 
-    /* driveri_is_ringlet() reads the settings, for which most roles lack the permission. */
-    if (!may_wait || !(node_session_node(session)->backend->relay || driveri_is_ringlet(session)))
+    if (!may_wait)
         return false;
 
     base_arena_init(&arena);

@@ -49,7 +49,7 @@ int driver_send_command(struct node_session *session, size_t relay,
     else if (rc == BASE_E_SYNTAX)
         rc = base_err_set(err, BASE_E_INVALID,
                           "the server takes no commands over cassandra://; use nodetool for Apache "
-                          "Cassandra, and http:// for Ringlet 0.6.0");
+                          "Cassandra");
     base_arena_fini(&arena);
     return rc;
 }

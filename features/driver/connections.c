@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/log.h"
+#include "base/message.h"
 #include "features/driver/driver_private.h"
 #include "net/tls.h"
 #include "node/core/parts.h"
@@ -367,7 +368,8 @@ static void try_discovery(struct driveri_client *f)
         base_logf(f->node->log, BASE_LOG_WARN, "%s: %s", f->node->dir, base_err_text(&err));
 }
 
-/* Sets f->relays from the first node that responds. */
+/* Sets f->relays from the first node that responds. Returns VERSION for a Ringlet node that serves
+ * no relayed requests, because a member of its cluster runs release 0.6.0. */
 static int choose_requests(struct driveri_client *f, struct base_err *err)
 {
     struct driveri_pooled *conn;
@@ -375,8 +377,12 @@ static int choose_requests(struct driveri_client *f, struct base_err *err)
 
     f->relays = conn->c.can_relay;
     f->schema_host = conn->host;
+    const bool is_too_old = f->location->extensions && conn->c.can_sync && !f->relays;
     driveri_connection_release(f, conn);
-    return BASE_OK;
+    return is_too_old
+               ? base_err_set(err, BASE_E_VERSION,
+                              "the cluster is too old for this release; " BASE_UPGRADE_REMEDY)
+               : BASE_OK;
 }
 
 /* Connects to the cluster at node->location, authenticates, reads the schema and installs

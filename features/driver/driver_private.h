@@ -500,8 +500,6 @@ BASE_MUST int driveri_read_time(struct node_session *session, int64_t *now_us,
                                 struct base_err *err);
 BASE_MUST int driveri_call_logs(struct node_session *session, struct node_log_call *calls,
                                 size_t count, struct base_err *err);
-BASE_MUST int driveri_fetch_log_schema(struct node_session *session, uint64_t epoch,
-                                       struct model_schema **out, struct base_err *err);
 BASE_MUST int driveri_read(struct node_session *session, const struct model_table *table,
                            struct model_read *cmd, int consistency, struct node_stream *stream,
                            struct base_err *err);
@@ -519,8 +517,6 @@ BASE_MUST int driveri_prepare(struct node_session *session, struct base_slice te
                               struct base_arena *arena, struct cql_prepared **out,
                               struct base_err *err);
 
-/* Returns true if the server is known to be a Ringlet node. It may ask. (write_checks.c) */
-bool driveri_is_ringlet(struct node_session *session);
 /* Returns true if a server has shown itself in its handshake to be a Ringlet node that syncs on
  * request, and thus has size reports too. It sends nothing, and needs no permission. */
 bool driveri_has_ringlet_node(const struct node *node);

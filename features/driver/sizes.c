@@ -91,8 +91,9 @@ bool driveri_has_ringlet_node(const struct node *node)
 void driveri_request_sizes(struct node_session *session)
 {
     struct node *node = node_session_node(session);
-    struct cql_query query = {
-        .text = BASE_SLICE_LIT(NODE_RELAY_SIZES),
+    const struct cql_query query = {
+        .text =
+            base_slice_str(driveri_has_ringlet_node(node) ? NODE_RELAY_SIZES : SELECT_ESTIMATES),
         .options = {.consistency = BASE_CL_ONE, .has_page_size = true, .page_size = RANGES_MAX}};
     struct driver_reply reply = {0};
     struct base_err err = {0};
@@ -100,13 +101,7 @@ void driveri_request_sizes(struct node_session *session)
     struct cql_value report;
 
     base_arena_init(&arena);
-    int rc = BASE_E_SYNTAX;
-    if (driveri_has_ringlet_node(node))
-        rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
-    if (rc == BASE_E_SYNTAX) {
-        query.text = BASE_SLICE_LIT(SELECT_ESTIMATES);
-        rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
-    }
+    const int rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
 
     struct base_reader rows = base_reader(reply.result.rows);
     if (rc == BASE_OK && reply.result.column_count == COLUMN_COUNT)

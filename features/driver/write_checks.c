@@ -479,8 +479,3 @@ int driveri_check_batch(struct node_session *session, struct node_write_totals *
     model_schema_release(schema);
     return rc;
 }
-
-bool driveri_is_ringlet(struct node_session *session)
-{
-    return get_limits(session).is_ringlet;
-}

@@ -89,8 +89,6 @@ struct node_log_call {
     /* Receives the response in place of its contents, or the error message if `rc` is not OK. */
     struct base_buf *response;
     int rc;
-    /* Set by a backend with `fetch_log_schema`: the epoch of a schema that knows the response. */
-    uint64_t epoch;
 };
 
 /* A request to the leader of a replicated database (model/database/messages.h), for
@@ -175,14 +173,10 @@ struct node_backend {
     /* Applies one schema change. Returns STALE if another change came first. */
     int (*change)(struct node *node, const struct model_change *change, struct base_err *err);
     /* Executes the calls concurrently and sets the result of each. On success, the node knows every
-     * schema that the responding nodes knew, unless the backend has `fetch_log_schema`. An error,
-     * such as INTERRUPTED, applies to all calls. */
+     * schema that the responding nodes knew. An error, such as INTERRUPTED, applies to all calls.
+     * NULL for plain CQL, which has no change feeds. */
     int (*call_logs)(struct node_session *session, struct node_log_call *calls, size_t count,
                      struct base_err *err);
-    /* Fetches the schema whose IDs the change logs use, at `epoch` or later. The caller releases
-     * *out, which is NULL after a failure. NULL if the node's own schema has those IDs. */
-    int (*fetch_log_schema)(struct node_session *session, uint64_t epoch, struct model_schema **out,
-                            struct base_err *err);
     /* Forwards a CQL statement unchanged to the remote server, unless a transaction buffers it, and
      * fills *exec as cql_exec_start does. If NULL, statements are executed locally through the
      * functions above. */
@@ -202,7 +196,8 @@ struct node_backend {
     int (*check_conditional)(struct node_session *session, const struct model_write *spec,
                              struct base_err *err);
     /* Passes a line of the slow-query log to the node that serves this client. Returns false if it
-     * has not done so, as when it would have to wait and `may_wait` is false. NULL for a store. */
+     * has not done so, as when it would have to wait and `may_wait` is false. NULL for a store
+     * and for plain CQL. */
     bool (*relay_statement)(struct node_session *session, struct base_slice line, bool may_wait);
     /* Has a size report passed to node_set_sizes(), now or later, unless that fails. NULL if the
      * sizes are read from the node's own store. */
@@ -342,7 +337,8 @@ bool node_pool_put(struct node_pool *pool, struct node_pool_entry *connection);
  * A request is a QUERY message with one of the texts below. They are not CQL, so any other server
  * responds with a syntax error. The result has one column of type blob. */
 
-/* The result is one row, the node's schema as model_schema_encode() writes it. */
+/* The result is one row, the node's schema as model_schema_encode() writes it. Clients of release
+ * 0.7.0 decode change logs with it. */
 #define NODE_RELAY_SCHEMA "RINGLET SCHEMA"
 /* Each of the 1 to NODE_RELAY_CALLS_MAX bound values is a host ID (16 bytes) and a request
  * (replication/cdc/messages.h). The result has a row for each: a BASE_E_* code (u8), a metadata

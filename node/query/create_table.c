@@ -331,59 +331,15 @@ int node_create_table(struct node_session *session, const struct node_definition
 
 /* Storing the definition of an existing table. */
 
-/* Apache Cassandra would accept the option, announce a schema change and discard the option, so it
- * is identified by a setting that it lacks. */
-int node_check_stores_extensions(struct node_session *session, struct base_err *err)
-{
-    struct base_buf result;
-    if (!node_is_cql_only(session->node))
-        return BASE_OK;
-
-    base_buf_init(&result, STATEMENT_SIZE_MAX);
-    int rc =
-        node_cql(session,
-                 BASE_SLICE_LIT(
-                     "SELECT name FROM system_views.settings WHERE name = 'transaction_size_max'"),
-                 &result, err);
-    if (rc == BASE_OK && base_slice_equal(base_buf_view(&result), BASE_SLICE_LIT("[]")))
-        rc = base_err_set(err, BASE_E_INVALID, "Apache Cassandra cannot store it");
-    base_buf_fini(&result);
-    return rc;
-}
-
-/* Stores the definition over plain CQL. */
-static int store_on_server(struct node_session *session, const struct model_table *table,
-                           struct base_slice sql, struct base_err *err)
-{
-    struct base_arena arena;
-    struct base_buf text, result;
-    base_arena_init(&arena);
-    base_buf_init_in_arena(&text, &arena, STATEMENT_SIZE_MAX);
-    base_buf_init_in_arena(&result, &arena, STATEMENT_SIZE_MAX);
-
-    int rc = node_check_stores_extensions(session, err);
-    if (rc == BASE_OK) {
-        const struct model_table *altered = add_definition(&arena, table, sql);
-        rc = altered ? base_buf_printf(&text, "ALTER TABLE \"%.*s\".\"%.*s\" WITH extensions = ",
-                                       BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name))
-                     : BASE_E_NOMEM;
-        if (rc == BASE_OK)
-            rc = cql_describe_map(&altered->options.extensions, &text);
-    }
-    if (rc == BASE_OK)
-        rc = node_cql(session, base_buf_view(&text), &result, err);
-
-    base_arena_fini(&arena);
-    return rc;
-}
-
 int node_store_definition(struct node_session *session, const struct model_table *table,
                           struct base_slice sql, struct base_err *err)
 {
     if (table->view || model_table_get_sql_definition(table).len)
         return BASE_OK;
+
+    /* Apache Cassandra would accept `extensions`, announce a schema change and discard them. */
     if (node_is_cql_only(session->node))
-        return store_on_server(session, table, sql, err);
+        return base_err_set(err, BASE_E_INVALID, "plain CQL cannot store it");
 
     /* The other entries refer to an earlier definition. */
     const struct node_alteration alteration = {

@@ -41,11 +41,8 @@ BASE_MUST int node_compare_table(struct node_session *session, const struct mode
                                  const struct node_definition *definition, unsigned ignored,
                                  struct base_err *err);
 
-/* Returns INVALID if the server is Apache Cassandra, which discards the `extensions` of a table, or
- * the error of the query that finds out. */
-BASE_MUST int node_check_stores_extensions(struct node_session *session, struct base_err *err);
 /* Stores the SQL definition `sql` with `table`, unless that has one or is a materialized view. The
- * session must have no buffered writes. Returns INVALID if the server is Apache Cassandra, which
+ * session must have no buffered writes. Returns INVALID over plain CQL, because Apache Cassandra
  * discards `extensions`, or the error of the schema change. */
 BASE_MUST int node_store_definition(struct node_session *session, const struct model_table *table,
                                     struct base_slice sql, struct base_err *err);

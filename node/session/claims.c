@@ -30,7 +30,7 @@ void node_send_claim(struct node *node, const struct node_claim *claim)
 
     if (!node->foreign)
         (void)!node_run_on_loop(node, report_on_loop, &line, NULL);
-    else if (node->backend->relay)
+    else if (node->backend->relay_statement)
         node->backend->relay_statement(session, base_buf_view(&line), true);
     node_session_free(session);
 }

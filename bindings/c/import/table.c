@@ -230,9 +230,7 @@ static bool keeps_microseconds(struct capi_load *load, const struct capi_source 
     while (field->dictionary)
         field = field->dictionary;
     return field->format.inferred == MODEL_TYPE_TIMESTAMP && field->format.unit_ns <= 1000 &&
-           (has_hint
-                ? inferred->kind == MODEL_TYPE_BIGINT
-                : node_check_stores_extensions(load->op.session, &(struct base_err){0}) == BASE_OK);
+           (has_hint ? inferred->kind == MODEL_TYPE_BIGINT : !node_is_cql_only(load->op.node));
 }
 
 static int add_new_target(struct capi_load *load, const struct capi_source *field)

@@ -208,7 +208,7 @@ class Cassandra(Http):
     """The same nodes, reached with CQL only, as Apache Cassandra is."""
 
     large_values = False  # They would exceed batch_size_fail_threshold.
-    transactional_tables = False
+    transactional_tables = change_feeds = False
     is_foreign = True
 
     def __init__(self, options, scratch):
