@@ -97,7 +97,8 @@ static bool is_same_file(int a, int b)
 }
 
 /* Returns VERSION if the owner's shared state in `fd` shows a release before 0.6.0. The handshake
- * does not distinguish those. The state outlives its creator for as long as a process uses it. */
+ * does not distinguish those, and nothing distinguishes 0.6.0 from 0.7.0, which have the same
+ * protocol. The state outlives its creator for as long as a process uses it. */
 static int check_owner_release(int fd, struct base_err *err)
 {
     uint64_t value;
@@ -106,7 +107,7 @@ static int check_owner_release(int fd, struct base_err *err)
         return BASE_OK;
 
     return base_err_set(err, BASE_E_VERSION,
-                        "a release before 0.6.0 has opened the data directory; stop all "
+                        "a release before 0.7.0 has opened the data directory; stop all "
                         "processes that use it, and start them with this release");
 }
 

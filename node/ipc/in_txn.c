@@ -3,8 +3,7 @@
  *
  * The request consists of:
  *  - the id of the client process and the busy timeout in nanoseconds, as varints
- *  - a varint that is ignored. The value 0 makes an owner of release 0.5.0 check a write against
- *    its running migrations. Without a head, it would refuse every table that it has ever migrated.
+ *  - a varint that is 0, and is ignored
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
  *    in the order of get_numbers(), and the read set (varint length, bytes).
  *  - a request of another type, or nothing for node_backend.update_txn
@@ -154,7 +153,7 @@ static int attempt(const struct nodei_txn_call *call, uint64_t timeout_ns, bool 
     uint8_t head[NODEI_TXN_HEAD_MAX];
     struct base_slice parts[PARTS_MAX] = {
         nodei_put_txn_head(call->session, state, timeout_ns, head)};
-    /* The errors of a member are final. It gets a head only in case it runs release 0.5.0. */
+    /* The errors of a member are final. */
     *has_head = parts[0].len > 0 && (state || node_is_standalone(call->session->node));
     if (state && *has_head)
         parts[1] = state->reads;

@@ -10,7 +10,7 @@
 
 #define NODEI_IPC_VERSION 1 /* covers the handshake, requests and responses */
 #define NODEI_OLD_CLIENT_ERROR                                                                     \
-    "this process runs a release before 0.5.0; restart it with that of the directory's owner"
+    "this process runs a release before 0.7.0; restart it with that of the directory's owner"
 #define NODEI_IPC_SOCKET "socket"
 #define NODEI_IPC_CONNECTIONS_MAX 200u /* connections per client process */
 /* Page limits: about as much as a scan consumes while the owner produces the next page. */

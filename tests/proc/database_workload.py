@@ -152,8 +152,8 @@ def record(**event):
 def record_error(id, url, db, error, **fields):
     """VACUUM can reduce a code to SQLITE_IOERR, and an integrity check replaces it with SQLITE_INTERRUPT."""
     code = error.sqlite_errorcode if db else UNAVAILABLE
-    with contextlib.suppress(sqlite3.OperationalError), contextlib.closing(connect(":memory:")) as other:
-        [(original,)] = rows(other, "SELECT ringlet_errcode()")  # This fails in release 0.6.0.
+    with contextlib.closing(connect(":memory:")) as other:
+        [(original,)] = rows(other, "SELECT ringlet_errcode()")
         if original and code in (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_INTERRUPT):
             code = original
 

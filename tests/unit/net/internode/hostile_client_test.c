@@ -341,11 +341,11 @@ TEST(hellos_of_other_versions)
     static const struct {
         struct base_versions versions;
         unsigned status, agreed;
-    } hellos[] = {{{4, 6}, 200, 6}, {{1, 9}, 200, 7}, {{7, 8}, 200, 7},
-                  {{4, 5}, 400, 0}, {{8, 9}, 400, 0}, {{0, 0}, 400, 0}};
+    } hellos[] = {{{7, 8}, 200, 8}, {{1, 11}, 200, 9},  {{9, 10}, 200, 9},
+                  {{6, 7}, 400, 0}, {{10, 11}, 400, 0}, {{0, 0}, 400, 0}};
     struct net_internode_config other = client;
     struct base_err err = {0};
-    b.config.versions = (struct base_versions){6, 7};
+    b.config.versions = (struct base_versions){8, 9};
     reopen();
     for (size_t i = 0; i < BASE_COUNT(hellos); i++) {
         struct neti_hello h = {0};

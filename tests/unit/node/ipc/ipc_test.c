@@ -671,7 +671,7 @@ TEST(old_client_is_told_to_restart)
         const struct base_slice request = {requests[i], sizeof requests[i]};
         OK(nodei_handle_locally(fixture.node, &request, 1, &response, &fixture.err));
         ck_assert_int_eq(response.data[0], BASE_E_CONFIG);
-        ck_assert_ptr_nonnull(memmem(response.data, response.len, "before 0.5.0", 12));
+        ck_assert_ptr_nonnull(memmem(response.data, response.len, "before 0.7.0", 12));
     }
     base_buf_fini(&response);
     fixture_close();
@@ -686,7 +686,7 @@ TEST(old_owner_is_refused)
     client->dir = fixture.node->dir;
     client->shared_state = &client->own_shared_state;
     ck_fails(nodei_attach(client, &fixture.err), BASE_E_VERSION, fixture.err);
-    ck_assert_ptr_nonnull(strstr(fixture.err.text, "before 0.6.0"));
+    ck_assert_ptr_nonnull(strstr(fixture.err.text, "before 0.7.0"));
     nodei_detach(client);
     free(client);
     fixture_close();
