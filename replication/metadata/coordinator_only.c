@@ -87,7 +87,7 @@ struct repli_coordinator_only {
     uint64_t liveness_polled_ns;
     /* A contact has responded from another cluster, and no member has responded since. */
     bool has_met_other_cluster;
-    bool has_unknown_dc;          /* no member is in the configured data centre */
+    bool is_refused;              /* no member is in `config.dc`, or the versions do not match */
     bool alive[RING_MEMBERS_MAX]; /* indexed like the ring's members */
     LIST_HEAD(, forwarded_change) changes;
     /* storage for the location that is adopted from the contact if none is configured */
@@ -243,7 +243,7 @@ static void update_readiness(struct repl *repl)
                                  : adopt_contact_location(repl, &err);
     if (rc != BASE_OK) {
         set_status_text(repl, err.text);
-        node->has_unknown_dc = rc == BASE_E_CONFIG;
+        node->is_refused = rc == BASE_E_CONFIG || rc == BASE_E_VERSION;
         if (rc == BASE_E_UNAVAILABLE)
             next_contact(repl);
         repli_timer_arm_after(repl, &node->poll, POLL_NS); /* the members may change */
@@ -695,7 +695,7 @@ static void coordinator_only_on_undelivered(struct repl *repl, struct base_uuid 
 enum repl_stage repli_coordinator_only_stage(const struct repl *repl)
 {
     const struct repli_coordinator_only *node = repl->coordinator_only;
-    return node->ready ? REPL_MEMBER : node->has_unknown_dc ? REPL_REFUSED : REPL_STARTING;
+    return node->ready ? REPL_MEMBER : node->is_refused ? REPL_REFUSED : REPL_STARTING;
 }
 
 const char *repli_coordinator_only_stage_text(const struct repl *repl)
