@@ -427,7 +427,7 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
 
     if (cmd->pkey.len && !nodei_may_have_written(session, cmd->pkey))
         return BASE_OK;
-    if (BASE_UNLIKELY(cmd->row_keys.len) && !node_is_cql_only(session->node))
+    if (BASE_UNLIKELY(cmd->row_keys.len))
         return nodei_open_writes_by_key(session, cmd, out, err);
 
     if (copy_first_to_buffer(txn) != BASE_OK ||
