@@ -205,17 +205,21 @@ static bool reads_own_trace(const struct cql_exec *exec)
            exec->ports->ops->owns_trace(exec->ports, id);
 }
 
+static int authorize_statement(struct cql_exec *exec, const struct cql_prepared *prepared)
+{
+    const struct cql_action action = {prepared, .keyspace = exec->keyspace};
+    return exec->ports->ops->authorize(exec->ports, &action, &exec->err);
+}
+
 static int authorize(struct cql_exec *exec, const struct batch *batch)
 {
-    struct cql_ports *ports = exec->ports;
-    if (!ports->ops->authorize || reads_own_trace(exec))
+    if (!exec->ports->ops->authorize || reads_own_trace(exec))
         return BASE_OK;
     if (exec->prepared)
-        return ports->ops->authorize(ports, exec->prepared, exec->keyspace, &exec->err);
+        return authorize_statement(exec, exec->prepared);
     for (size_t i = 0; i < batch->count; i++)
         if (i == 0 || batch->items[i].prepared != batch->items[i - 1].prepared)
-            BASE_TRY(
-                ports->ops->authorize(ports, batch->items[i].prepared, exec->keyspace, &exec->err));
+            BASE_TRY(authorize_statement(exec, batch->items[i].prepared));
     return BASE_OK;
 }
 

@@ -2,10 +2,8 @@
  * the ids of their base columns. */
 #include "cql/auth/masks.h"
 
+#include "cql/auth/requirements.h"
 #include "model/type/type.h"
-
-/* A statement that reveals every column. cqli_sees_masks() asks whether it would be allowed. */
-static const struct cql_statement reveal_all = {.kind = CQL_SELECT};
 
 static void note(const struct model_column **use, const struct model_column *column)
 {
@@ -46,17 +44,23 @@ static void note_selector(const struct model_column **use, const struct model_ta
     }
 }
 
+/* Notes the columns that `table`, if it is a view, compares with a value to choose its rows. */
+static void note_view_filter(const struct model_column **use, const struct model_table *owner,
+                             const struct model_table *table)
+{
+    for (size_t i = 0; table->view && i < table->view->condition_count; i++)
+        if (table->view->conditions[i].test != MODEL_VIEW_NOT_NULL)
+            note(use, model_table_column_by_id(owner, table->view->conditions[i].column));
+}
+
 /* Notes the columns by which a SELECT chooses, orders or groups its rows. The stored order and
  * the groups of the primary key do not count, because they involve no value from the client. */
 static void note_row_choice(const struct model_column **use, const struct model_table *owner,
                             const struct cql_prepared *p)
 {
     const struct cql_statement *s = p->statement;
-    const struct model_table *table = p->table;
     note_relations(use, owner, s->where);
-    for (size_t i = 0; table->view && i < table->view->condition_count; i++)
-        if (table->view->conditions[i].test != MODEL_VIEW_NOT_NULL)
-            note(use, model_table_column_by_id(owner, table->view->conditions[i].column));
+    note_view_filter(use, owner, p->table);
     if (p->sorts_rows)
         note_names(use, owner, s->select.order_by);
     for (const struct cql_term *term = s->select.group_by; term; term = term->next)
@@ -68,8 +72,7 @@ static void note_row_choice(const struct model_column **use, const struct model_
 static void note_select(struct cqli_mask_uses *uses, const struct model_table *owner,
                         const struct cql_statement *s)
 {
-    const bool reveals_all = s == &reveal_all || (s->let.len && s->select.star);
-    for (size_t i = 0; reveals_all && i < owner->column_count; i++)
+    for (size_t i = 0; s->let.len && s->select.star && i < owner->column_count; i++)
         note(&uses->revealed, &owner->columns[i]);
     for (const struct cql_selector *each = s->select.selectors; each; each = each->next) {
         const bool is_marked = base_slice_equal(each->alias, BASE_SLICE_LIT(CQL_UNMASKED_ALIAS));
@@ -128,13 +131,23 @@ struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *p,
     return uses;
 }
 
+struct cqli_mask_uses cqli_find_access_mask_uses(const struct cql_access *access,
+                                                 const struct model_table *owner)
+{
+    struct cqli_mask_uses uses = {.revealed = access->masked};
+    if (access->permission == CQL_PERMISSION_SELECT)
+        note_view_filter(&uses.tested, owner, access->table);
+    return uses;
+}
+
 bool cqli_sees_masks(const struct cql_exec *exec, const struct model_table *owner)
 {
     const struct cql_prepared *p = exec->prepared;
     if (p && p->kind == CQL_SELECT && cqli_find_mask_uses(p, owner).revealed)
         return false; /* it began with UNMASK, and a REVOKE since then must not give it masks */
-    struct cql_ports *ports = (exec->enclosing ? exec->enclosing : exec)->ports;
-    const struct cql_prepared all = {.kind = CQL_SELECT, .statement = &reveal_all, .table = owner};
-    return ports->ops->authorize &&
-           ports->ops->authorize(ports, &all, exec->keyspace, NULL) != BASE_OK;
+
+    struct cql_access read = {CQL_PERMISSION_SELECT, .table = owner};
+    for (size_t i = 0; i < owner->column_count; i++)
+        note(&read.masked, &owner->columns[i]);
+    return cqli_authorize(exec, &read, NULL) != BASE_OK;
 }

@@ -19,6 +19,9 @@ struct cqli_mask_uses {
  * them. */
 struct cqli_mask_uses cqli_find_mask_uses(const struct cql_prepared *prepared,
                                           const struct model_table *owner);
+/* Does the same for an access that reads, alters or drops `owner`, or reads a view of it. */
+struct cqli_mask_uses cqli_find_access_mask_uses(const struct cql_access *access,
+                                                 const struct model_table *owner);
 
 /* Returns whether the client of `exec` lacks UNMASK on `owner`, which is not a view. */
 bool cqli_sees_masks(const struct cql_exec *exec, const struct model_table *owner);

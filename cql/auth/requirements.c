@@ -42,11 +42,10 @@ static const struct cql_term *find_property(const struct cql_statement *statemen
     return NULL;
 }
 
-/* Checks the statement's uses of the masked columns of `owner`. UNMASK allows all of them. */
-static int require_for_masks(const struct request *r, const struct cql_prepared *p,
+/* Checks uses of the masked columns of `owner`. UNMASK allows all of them. */
+static int require_for_masks(const struct request *r, struct cqli_mask_uses uses,
                              const struct model_table *owner)
 {
-    const struct cqli_mask_uses uses = cqli_find_mask_uses(p, owner);
     const struct cql_resource resource = cql_resource_of_table(owner);
     struct request quiet = *r;
     quiet.err = NULL;
@@ -70,7 +69,7 @@ static int require_read(const struct request *r, const struct cql_prepared *p,
 {
     const struct model_table *owner = model_mask_get_owner(r->schema, p->table);
     BASE_TRY(require(r, permission, cql_resource_of_table(owner)));
-    return owner->has_masks ? require_for_masks(r, p, owner) : BASE_OK;
+    return owner->has_masks ? require_for_masks(r, cqli_find_mask_uses(p, owner), owner) : BASE_OK;
 }
 
 bool cqli_get_selected_trace(const struct cql_exec *exec, struct base_uuid *session_id)
@@ -125,27 +124,6 @@ static int check_write_requirements(const struct request *r, const struct model_
     return BASE_OK;
 }
 
-/* The `authorize` port takes a prepared statement, so a partition is passed to it as one. Its
- * `statement` is `partition_write`. */
-struct partition_request {
-    struct cql_prepared prepared;
-    struct base_slice pkey;
-    bool is_ahead;
-};
-static const struct cql_statement partition_write = {.kind = CQL_UPDATE};
-
-int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
-                             struct base_slice pkey, bool is_ahead)
-{
-    struct cql_ports *ports = (exec->enclosing ? exec->enclosing : exec)->ports;
-    const struct partition_request request = {
-        {.kind = CQL_UPDATE, .statement = &partition_write, .table = table}, pkey, is_ahead};
-    BASE_ASSERT(pkey.len);
-    return ports->ops->authorize
-               ? ports->ops->authorize(ports, &request.prepared, exec->keyspace, &exec->err)
-               : BASE_OK;
-}
-
 /* A condition reveals the row, and so does a sum with a stored value, because it fails for some
  * values and not for others. */
 static int require_write(const struct request *r, const struct cql_prepared *p,
@@ -154,21 +132,56 @@ static int require_write(const struct request *r, const struct cql_prepared *p,
     const struct cql_modify *m = &p->statement->modify;
     const struct model_table *table = p->table;
     (void)permission;
-    if (p->statement == &partition_write) {
-        const struct partition_request *write = (const struct partition_request *)p;
-        return check_write_requirements(r, table, write->pkey, write->is_ahead);
-    }
-
     BASE_TRY(check_write_requirements(r, table, (struct base_slice){0}, false));
     if (m->if_exists || m->if_not_exists || m->conditions || p->computes_from_row)
         BASE_TRY(require(r, CQL_PERMISSION_SELECT, cql_resource_of_table(table)));
-    return table->has_masks ? require_for_masks(r, p, table) : BASE_OK;
+    return table->has_masks ? require_for_masks(r, cqli_find_mask_uses(p, table), table) : BASE_OK;
+}
+
+/* Direct accesses. */
+
+/* Checks an access by the rules for the statement of the same name. */
+static int check_access(const struct request *r, const struct cql_access *a)
+{
+    if (a->permission == CQL_PERMISSION_MODIFY)
+        return check_write_requirements(r, a->table, a->pkey, a->is_ahead);
+    if (a->permission == CQL_PERMISSION_DROP && a->table->view)
+        return require(r, CQL_PERMISSION_ALTER, cql_resource_for_reading(r->schema, a->table));
+
+    const struct model_table *owner = a->table;
+    if (a->permission == CQL_PERMISSION_SELECT)
+        owner = model_mask_get_owner(r->schema, a->table);
+    else
+        BASE_TRY(cqli_check_system_schema(a->permission == CQL_PERMISSION_DROP ? CQL_DROP_TABLE
+                                                                               : CQL_ALTER_TABLE,
+                                          owner->keyspace, owner->name, r->err));
+
+    BASE_TRY(require(r, a->permission, cql_resource_of_table(owner)));
+    return require_for_masks(r, cqli_find_access_mask_uses(a, owner), owner);
+}
+
+int cqli_authorize(const struct cql_exec *exec, const struct cql_access *access,
+                   struct base_err *err)
+{
+    struct cql_ports *ports = (exec->enclosing ? exec->enclosing : exec)->ports;
+    const struct cql_action action = {.access = access};
+    return ports->ops->authorize ? ports->ops->authorize(ports, &action, err) : BASE_OK;
+}
+
+int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
+                             struct base_slice pkey, bool is_ahead)
+{
+    const struct cql_access write = {CQL_PERMISSION_MODIFY, table, pkey, .is_ahead = is_ahead};
+    BASE_ASSERT(pkey.len);
+    return cqli_authorize(exec, &write, &exec->err);
 }
 
 static int require_parts(const struct request *r, const struct cql_prepared *p,
                          enum cql_permission permission)
 {
     BASE_TRY(require_login(r, p, permission));
+    for (const struct cql_access *access = p->accesses; access; access = access->next)
+        BASE_TRY(check_access(r, access));
     for (const struct cql_prepared *part = p->parts; part; part = part->next_part)
         BASE_TRY(check_statement(r, part));
     return BASE_OK;
@@ -176,17 +189,17 @@ static int require_parts(const struct request *r, const struct cql_prepared *p,
 
 /* The schema. A statement without a keyspace requires only a login, because its analysis fails. */
 
-int cqli_check_system_schema(const struct cql_statement *s, struct base_slice keyspace,
-                             struct base_err *err)
+int cqli_check_system_schema(enum cql_statement_kind kind, struct base_slice keyspace,
+                             struct base_slice name, struct base_err *err)
 {
     if (!cql_keyspace_is_system(keyspace))
         return BASE_OK;
-    if (!cql_keyspace_is_replicated_system(keyspace) || s->kind == CQL_CREATE_KEYSPACE ||
-        s->kind == CQL_COMMENT || s->kind == CQL_SECURITY_LABEL)
+    if (!cql_keyspace_is_replicated_system(keyspace) || kind == CQL_CREATE_KEYSPACE ||
+        kind == CQL_COMMENT || kind == CQL_SECURITY_LABEL)
         return base_err_set(err, BASE_E_UNAUTHORIZED, "%.*s keyspace is not user-modifiable.",
                             BASE_SLICE_ARG(keyspace));
 
-    switch (s->kind) {
+    switch (kind) {
     case CQL_ALTER_KEYSPACE:
     case CQL_TRUNCATE:
         return BASE_OK;
@@ -196,8 +209,8 @@ int cqli_check_system_schema(const struct cql_statement *s, struct base_slice ke
     case CQL_DROP_TABLE:
     case CQL_ALTER_TABLE:
         return base_err_set(err, BASE_E_UNAUTHORIZED, "Cannot %s <table %.*s.%.*s>",
-                            s->kind == CQL_DROP_TABLE ? "DROP" : "ALTER", BASE_SLICE_ARG(keyspace),
-                            BASE_SLICE_ARG(s->target.name));
+                            kind == CQL_DROP_TABLE ? "DROP" : "ALTER", BASE_SLICE_ARG(keyspace),
+                            BASE_SLICE_ARG(name));
     default:
         return base_err_set(err, BASE_E_UNAUTHORIZED, "Cannot CREATE <all tables in %.*s>",
                             BASE_SLICE_ARG(keyspace));
@@ -215,7 +228,8 @@ static int require_by_name(const struct request *r, const struct cql_prepared *p
     if (!resource.keyspace.len)
         return require_login(r, p, permission);
     (void)cql_resource_identify(&resource, r->schema, r->system);
-    BASE_TRY(cqli_check_system_schema(p->statement, resource.keyspace, r->err));
+    BASE_TRY(cqli_check_system_schema(p->statement->kind, resource.keyspace,
+                                      p->statement->target.name, r->err));
     BASE_TRY(require(r, permission, resource));
     const struct model_table *table =
         p->kind == CQL_ALTER_TABLE || p->kind == CQL_CREATE_VIEW
@@ -225,7 +239,8 @@ static int require_by_name(const struct request *r, const struct cql_prepared *p
     for (const struct cql_column_def *def = p->statement->columns; table && def; def = def->next)
         if (!model_table_column(table, def->name) && model_mask_was_dropped(table, &def->name))
             BASE_TRY(require(r, CQL_PERMISSION_UNMASK, resource));
-    return table && table->has_masks ? require_for_masks(r, p, table) : BASE_OK;
+    return table && table->has_masks ? require_for_masks(r, cqli_find_mask_uses(p, table), table)
+                                     : BASE_OK;
 }
 
 static int require_on_all_keyspaces(const struct request *r, const struct cql_prepared *p,
@@ -479,9 +494,11 @@ static int check_statement(const struct request *r, const struct cql_prepared *p
     return rules[p->kind].rule(r, p, rules[p->kind].permission);
 }
 
-int cql_check_requirements(const struct cql_prepared *prepared, struct base_slice keyspace,
-                           cql_requirement_fn *check, void *ctx, struct base_err *err)
+int cql_check_requirements(const struct cql_action *action, cql_requirement_fn *check, void *ctx,
+                           struct base_err *err)
 {
-    const struct request r = {prepared->schema, prepared->system, keyspace, check, ctx, err};
-    return check_statement(&r, prepared);
+    const struct cql_prepared *p = action->prepared;
+    const struct request r = {
+        p ? p->schema : NULL, p ? p->system : NULL, action->keyspace, check, ctx, err};
+    return p ? check_statement(&r, p) : check_access(&r, action->access);
 }

@@ -1,4 +1,4 @@
-/* What each kind of statement requires of the client that executes it. */
+/* What each kind of statement, and each direct access to a table, requires of a client. */
 #ifndef CQL_AUTH_REQUIREMENTS_H
 #define CQL_AUTH_REQUIREMENTS_H
 
@@ -31,21 +31,39 @@ struct cql_requirement {
     bool is_ahead;
 };
 
+/* An access to a table that is not described by a statement's text. It has the requirements of the
+ * simplest statement with the same effect. */
+struct cql_access {
+    enum cql_permission permission; /* SELECT, MODIFY, ALTER or DROP */
+    const struct model_table *table;
+    /* For MODIFY, the encoded partition key, or empty for some partition that is not known yet.
+     * `is_ahead` is as in cql_requirement. */
+    struct base_slice pkey;
+    bool is_ahead;
+    bool deletes; /* a MODIFY deletes rows; only the audit log distinguishes this */
+    /* For SELECT and ALTER, a masked column whose values it could reveal, or NULL. */
+    const struct model_column *masked;
+    const struct cql_access *next; /* in cql_prepared.accesses */
+};
+
 /* Returns OK if the client meets `requirement`, and otherwise UNAUTHORIZED. */
 typedef int cql_requirement_fn(void *ctx, const struct cql_requirement *requirement,
                                struct base_err *err);
 
-/* Calls `check` for each requirement of `prepared`, of which there is at least one, and returns the
- * first error, or that of cql_get_statement_resource(). `keyspace` is that of unqualified names.
- * Names are resolved in prepared->schema and prepared->system. A statement whose kind declares no
- * requirements is UNAUTHORIZED. The function allocates nothing. */
-BASE_MUST int cql_check_requirements(const struct cql_prepared *prepared,
-                                     struct base_slice keyspace, cql_requirement_fn *check,
+/* Calls `check` for each requirement of `action`, of which there is at least one, and returns the
+ * first error, or that of cql_get_statement_resource(). Names are resolved in the `schema` and
+ * `system` of action->prepared. A statement whose kind declares no requirements is UNAUTHORIZED.
+ * The function allocates nothing. */
+BASE_MUST int cql_check_requirements(const struct cql_action *action, cql_requirement_fn *check,
                                      void *ctx, struct base_err *err);
 
-/* Returns UNAUTHORIZED, in exec->err, unless the client may write to the partition `pkey`. The keys
- * of a statement are unknown when its execution is authorized, so the executor must call this for
- * each of them, before it reads or writes the partition. `is_ahead` is as in cql_requirement. */
+/* Returns UNAUTHORIZED unless the client of `exec` may make `access`, which must not read or drop a
+ * view. `err` may be NULL. */
+BASE_MUST int cqli_authorize(const struct cql_exec *exec, const struct cql_access *access,
+                             struct base_err *err);
+/* Calls cqli_authorize() with exec->err for a write to the partition `pkey`. The keys of a
+ * statement are unknown when its execution is authorized, so the executor must call this for each
+ * of them, before it reads or writes the partition. `is_ahead` is as in cql_requirement. */
 BASE_MUST int cqli_authorize_partition(struct cql_exec *exec, const struct model_table *table,
                                        struct base_slice pkey, bool is_ahead);
 
@@ -59,11 +77,11 @@ BASE_MUST int cql_get_statement_resource(const struct cql_statement *statement,
                                          struct base_slice keyspace, struct cql_resource *out,
                                          struct base_err *err);
 
-/* Returns UNAUTHORIZED if the schema statement would change a system keyspace in a way that not
- * even a superuser may. Clients can only change the replication of the replicated ones and truncate
- * their tables. */
-BASE_MUST int cqli_check_system_schema(const struct cql_statement *statement,
-                                       struct base_slice keyspace, struct base_err *err);
+/* Returns UNAUTHORIZED if a schema statement of the given kind on the object `name` would change a
+ * system keyspace in a way that not even a superuser may. Clients can only change the replication of
+ * the replicated ones and truncate their tables. */
+BASE_MUST int cqli_check_system_schema(enum cql_statement_kind kind, struct base_slice keyspace,
+                                       struct base_slice name, struct base_err *err);
 
 /* Returns INVALID if this option of CREATE or ALTER ROLE asks for an unsupported feature. */
 BASE_MUST int cql_check_role_option(const struct cql_property *option, struct base_err *err);

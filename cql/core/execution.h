@@ -13,6 +13,7 @@
 #include "model/row/transaction.h"
 
 struct base_arena;
+struct cql_access;
 struct model_change;
 struct model_schema;
 struct model_table;
@@ -155,9 +156,11 @@ struct cql_transaction {
  * statements). The node executes it. */
 struct cql_admin {
     const struct cql_statement *statement;
-    /* If not NULL, this change is made in place of the statement's, which must need the same
-     * permissions. It fails with STALE unless its epoch is current. Only for the event loop. */
+    /* If not NULL, this change is made in place of the statement's, provided that the client may
+     * still execute `request`. It fails with STALE unless its epoch is current. Only for the event
+     * loop. */
     const struct model_change *change;
+    const struct cql_prepared *request;
     struct base_arena *arena;   /* the execution's arena, in which the result may allocate */
     struct base_slice keyspace; /* the execution's default keyspace for unqualified names */
     void (*ready)(struct cql_admin *admin);
@@ -179,6 +182,13 @@ struct cql_refresh {
     void (*ready)(struct cql_refresh *refresh);
 };
 
+/* What a client asks to do: execute `prepared` or, if that is NULL, make `access`. */
+struct cql_action {
+    const struct cql_prepared *prepared;
+    struct base_slice keyspace; /* of the unqualified names in `prepared` */
+    const struct cql_access *access;
+};
+
 struct cql_ports {
     const struct cql_port_ops *ops;
     const struct cql_limits *limits; /* NULL selects cql_limits_default */
@@ -191,11 +201,10 @@ struct cql_port_ops {
                           int64_t issued_us);
     int64_t (*now_us)(struct cql_ports *ports); /* wall clock, for now() and TTLs */
     void (*random)(struct cql_ports *ports, void *out, size_t len);
-    /* Returns UNAUTHORIZED unless the client may execute `prepared` (cql/auth/requirements.h).
-     * `keyspace` is that of unqualified names. NULL if all clients of the ports may do
-     * everything. */
-    int (*authorize)(struct cql_ports *ports, const struct cql_prepared *prepared,
-                     struct base_slice keyspace, struct base_err *err);
+    /* Returns UNAUTHORIZED unless the client may take `action` (cql/auth/requirements.h). NULL if
+     * all clients of the ports may do everything. */
+    int (*authorize)(struct cql_ports *ports, const struct cql_action *action,
+                     struct base_err *err);
     /* Returns whether the trace with this session ID is of one of the client's own requests, which
      * it may read without a permission. May be NULL. */
     bool (*owns_trace)(struct cql_ports *ports, struct base_uuid session_id);
@@ -357,6 +366,7 @@ struct cql_prepared {
     /* The statements of a BATCH or TRANSACTION that read or write a table, linked by
      * `next_part`. */
     const struct cql_prepared *parts, *next_part;
+    const struct cql_access *accesses; /* what `executor` does besides those statements */
 };
 
 static inline void cqli_prepend_part(struct cql_prepared *whole, struct cql_prepared *part)

@@ -17,7 +17,8 @@
 static int check_not_system(struct cqli_analysis *a, struct base_slice keyspace)
 {
     return a->context->internal ? BASE_OK
-                                : cqli_check_system_schema(a->statement, keyspace, a->err);
+                                : cqli_check_system_schema(a->statement->kind, keyspace,
+                                                           a->statement->target.name, a->err);
 }
 
 void cqli_ddl_warn(struct cqli_analysis *a, const char *fmt, ...)

@@ -98,7 +98,7 @@ bool cql_annotate_new_object(const struct cql_statement *s, struct model_change 
 static int copy_keyspace(struct cqli_analysis *a)
 {
     const struct base_slice name = a->statement->target.name;
-    BASE_TRY(cqli_check_system_schema(a->statement, name, a->err));
+    BASE_TRY(cqli_check_system_schema(a->statement->kind, name, name, a->err));
     const struct model_keyspace *old = model_schema_keyspace(a->context->schema, name);
     if (!old)
         return base_err_set(a->err, BASE_E_NOTFOUND, "Keyspace '%.*s' doesn't exist",

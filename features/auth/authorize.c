@@ -330,12 +330,11 @@ static int check_requirement(void *ctx, const struct cql_requirement *r, struct 
 
 /* Roles that a statement names are compared by name alone here. Its executor reads their IDs and
  * calls authi_authorize_again(). */
-static int authorize_execution(const struct node_client *client,
-                               const struct cql_prepared *prepared, struct base_slice keyspace,
+static int authorize_execution(const struct node_client *client, const struct cql_action *action,
                                struct base_err *err)
 {
     struct checker checker = {client->principal, NULL};
-    return cql_check_requirements(prepared, keyspace, check_requirement, &checker, err);
+    return cql_check_requirements(action, check_requirement, &checker, err);
 }
 
 int authi_authorize_again(const struct auth_principal *principal,
@@ -347,9 +346,8 @@ int authi_authorize_again(const struct auth_principal *principal,
                                           .statement = statement,
                                           .schema = context->schema,
                                           .system = context->system};
-    return principal ? cql_check_requirements(&prepared, context->keyspace, check_requirement,
-                                              &checker, err)
-                     : BASE_OK;
+    const struct cql_action action = {&prepared, .keyspace = context->keyspace};
+    return principal ? cql_check_requirements(&action, check_requirement, &checker, err) : BASE_OK;
 }
 
 struct refresh_wait {

@@ -262,8 +262,10 @@ static bool submit_change(struct loop_change *c)
     context.keyspace = admin->keyspace;
     context.internal = c->client->internal;
 
-    admin->rc =
-        node->cluster->authorizer->begin_change(c->client, admin->statement, &context, &admin->err);
+    const struct cql_action request = {.prepared = admin->request};
+    admin->rc = admin->change ? nodei_client_authorize(&c->client->ports, &request, &admin->err)
+                              : node->cluster->authorizer->begin_change(c->client, admin->statement,
+                                                                        &context, &admin->err);
     if (admin->rc == BASE_OK && admin->change)
         admin->rc = adopt_change(c);
     else if (admin->rc == BASE_OK)
@@ -367,13 +369,12 @@ static enum cql_progress loop_admin(struct cql_ports *ports, struct cql_admin *a
 
 /* Authorization. */
 
-int nodei_client_authorize(struct cql_ports *ports, const struct cql_prepared *prepared,
-                           struct base_slice keyspace, struct base_err *err)
+int nodei_client_authorize(struct cql_ports *ports, const struct cql_action *action,
+                           struct base_err *err)
 {
     const struct node_client *client = client_of(ports);
-    return client->principal
-               ? client->node->cluster->authorizer->authorize(client, prepared, keyspace, err)
-               : BASE_OK;
+    return client->principal ? client->node->cluster->authorizer->authorize(client, action, err)
+                             : BASE_OK;
 }
 
 static enum cql_progress loop_refresh_permissions(struct cql_ports *ports,

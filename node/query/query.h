@@ -10,8 +10,8 @@
 #include "node/query/statements.h"
 
 /* Implements cql_port_ops.authorize for all clients (async.c). Any thread may call it. */
-BASE_MUST int nodei_client_authorize(struct cql_ports *ports, const struct cql_prepared *prepared,
-                                     struct base_slice keyspace, struct base_err *err);
+BASE_MUST int nodei_client_authorize(struct cql_ports *ports, const struct cql_action *action,
+                                     struct base_err *err);
 /* These implement the members of cql_port_ops with the same names for all clients (async.c). Any
  * thread may call them. */
 int64_t nodei_client_timestamp(struct cql_ports *ports);

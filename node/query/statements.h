@@ -147,8 +147,8 @@ struct node_authorizer {
      * same name. */
     const char *(*get_role)(const struct node_client *client, int64_t *lifetime);
     /* These implement the ports of the same names. */
-    int (*authorize)(const struct node_client *client, const struct cql_prepared *prepared,
-                     struct base_slice keyspace, struct base_err *err);
+    int (*authorize)(const struct node_client *client, const struct cql_action *action,
+                     struct base_err *err);
     enum cql_progress (*refresh_permissions)(struct node_client *client,
                                              struct cql_refresh *refresh);
     /* Executes a statement for which cql_is_role_statement() is true, with the contract of

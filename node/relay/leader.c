@@ -1,6 +1,5 @@
 /* A role's requests to the leader of a replicated database. The leader validates them. Their rights
  * are checked by the functions that check any other read or write of the head's partition. */
-#include "cql/auth/requirements.h"
 #include "model/database/messages.h"
 #include "model/database/rows.h"
 #include "node/cluster/cluster.h"
@@ -74,7 +73,8 @@ int nodei_relay_prepare_leader_call(struct nodei_relayed *r)
         .cmd = {.columns = &table->columns[MODEL_DB_COLUMN_DATA].id, .column_count = 1}};
     BASE_TRY(nodei_relay_admit_read(r, table, &read));
     c->written = request.kind >= MODEL_DB_AWAIT ? table : NULL;
-    return c->written ? nodei_relay_require(r, CQL_UPDATE, table, NULL) : BASE_OK;
+    const struct cql_access write = {CQL_PERMISSION_MODIFY, .table = table};
+    return c->written ? nodei_relay_require(r, write) : BASE_OK;
 }
 
 void node_relay_on_disconnect(struct node *node, uintptr_t connection)

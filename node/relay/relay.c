@@ -3,7 +3,6 @@
 #include "node/relay/relay_private.h"
 
 #include "base/consistency.h"
-#include "cql/auth/masks.h"
 #include "cql/cql.h"
 #include "model/schema/change.h"
 #include "model/type/type.h"
@@ -38,45 +37,25 @@ int nodei_relay_find_table(struct nodei_relayed *r, struct base_uuid id,
 
 /* Permissions. */
 
-/* A statement that is never executed, and stands for an access in authorization and auditing. */
-struct part {
-    struct cql_prepared prepared;
-    struct cql_statement statement;
-    struct cql_name_item column;
-    struct cql_selector selector;
-    struct cql_term term;
-};
-
-int nodei_relay_require(struct nodei_relayed *r, enum cql_statement_kind kind,
-                        const struct model_table *table, const struct model_column *masked)
+int nodei_relay_require(struct nodei_relayed *r, struct cql_access access)
 {
-    for (const struct cql_prepared *p = r->prepared.parts; p; p = p->next_part)
-        if (p->table == table && p->kind == kind && (!masked || p->statement->names))
+    for (const struct cql_access *a = r->prepared.accesses; a; a = a->next)
+        if (a->table == access.table && a->permission == access.permission &&
+            a->deletes == access.deletes && (a->masked || !access.masked))
             return BASE_OK;
 
-    struct part *part = base_arena_zalloc(r->arena, sizeof *part);
-    if (!part)
+    struct cql_access *copy = base_arena_alloc(r->arena, sizeof *copy);
+    if (!copy)
         return base_err_no_memory(r->err, NULL);
 
-    part->prepared =
-        (struct cql_prepared){.kind = kind, .statement = &part->statement, .table = table};
-    part->statement.kind = kind;
-    part->statement.bind_count = 1; /* so that the audit log quotes no error, which may have data */
-    part->statement.target = (struct cql_name){.keyspace = table->keyspace, .name = table->name};
-    cqli_prepend_part(&r->prepared, &part->prepared);
-    if (!masked)
-        return BASE_OK;
-
-    part->column.name = masked->name;
-    part->term = (struct cql_term){.kind = CQL_TERM_COLUMN, .text = masked->name};
-    part->selector =
-        (struct cql_selector){&part->term, .alias = BASE_SLICE_LIT(CQL_UNMASKED_ALIAS)};
-    part->statement.names = &part->column;
-    part->statement.select.selectors = &part->selector;
+    *copy = access;
+    copy->next = r->prepared.accesses;
+    r->prepared.accesses = copy;
     return BASE_OK;
 }
 
-/* Makes the request need the permissions of the statement `text`, unless that is NULL. */
+/* Makes the request need the permissions of the statement `text`, unless that is NULL. An
+ * alteration carries the statements that add its column and its index. */
 static int require_text(struct nodei_relayed *r, enum cql_statement_kind kind, const char *text)
 {
     struct cql_prepared *part = base_arena_zalloc(r->arena, sizeof *part);
@@ -188,8 +167,9 @@ static enum cql_progress start_change(struct cql_exec *exec)
     if (exec->rc != BASE_OK)
         return CQL_DONE;
 
-    c->admin = (struct cql_admin){.statement = r->prepared.parts->statement,
+    c->admin = (struct cql_admin){.statement = r->prepared.statement,
                                   .change = &c->built,
+                                  .request = &r->prepared,
                                   .arena = exec->arena,
                                   .ready = on_change_ready,
                                   .result = &exec->result,
@@ -207,8 +187,9 @@ static int prepare_alteration(struct nodei_relayed *r, struct node_alteration *a
 
     BASE_TRY(require_text(r, CQL_ALTER_TABLE, a->add_column));
     BASE_TRY(require_text(r, CQL_CREATE_INDEX, a->create_index));
-    return nodei_relay_require(r, CQL_ALTER_TABLE, a->table,
-                               a->column && a->column->mask.len ? a->column : NULL);
+    const struct model_column *masked = a->column && a->column->mask.len ? a->column : NULL;
+    return nodei_relay_require(
+        r, (struct cql_access){CQL_PERMISSION_ALTER, a->table, .masked = masked});
 }
 
 static int prepare_removal(struct nodei_relayed *r, struct model_change *change)
@@ -221,12 +202,12 @@ static int prepare_removal(struct nodei_relayed *r, struct model_change *change)
 
     const bool has_parts = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     for (size_t i = 0; i < (has_parts ? change->part_count : 1); i++) {
-        const struct model_table *table;
-        BASE_TRY(
-            nodei_relay_find_table(r, (has_parts ? &change->parts[i] : change)->table_id, &table));
-        BASE_TRY(nodei_relay_require(r, table->view ? CQL_DROP_VIEW : CQL_DROP_TABLE, table, NULL));
+        struct cql_access drop = {.permission = CQL_PERMISSION_DROP};
+        BASE_TRY(nodei_relay_find_table(r, (has_parts ? &change->parts[i] : change)->table_id,
+                                        &drop.table));
+        BASE_TRY(nodei_relay_require(r, drop));
     }
-    return r->prepared.parts ? BASE_OK : nodei_relay_reject(r->err);
+    return r->prepared.accesses ? BASE_OK : nodei_relay_reject(r->err);
 }
 
 static int prepare_change(struct nodei_relayed *r, bool is_removal)
@@ -307,6 +288,7 @@ int node_relay_prepare(struct base_arena *arena, const struct node_relay_context
                        struct base_slice request, const struct cql_prepared **out,
                        struct base_err *err)
 {
+    /* The request is executed as a batch, which needs a login and whatever its contents need. */
     static const struct cql_statement whole = {.kind = CQL_BATCH};
     static const struct cql_executor executor = {start_request, cancel_request};
     struct nodei_relayed *r = base_arena_alloc(arena, sizeof *r);

@@ -29,8 +29,9 @@ bool node_relay_is_write(struct base_slice request);
 enum { NODE_RELAY_MEMORY_FACTOR = 4 };
 
 /* Prepares an untrusted request for one execution, which has no bound values. *out is allocated in
- * `arena` and borrows from `request`. Its `parts` are the statements that need the same permissions
- * as the request. Returns CORRUPT, INVALID, STALE or NOMEM on failure. Any thread may call this. */
+ * `arena` and borrows from `request`. Its `accesses`, and the statements of an alteration in its
+ * `parts`, determine the permissions that it needs. Returns CORRUPT, INVALID, STALE or NOMEM on
+ * failure. Any thread may call this. */
 BASE_MUST int node_relay_prepare(struct base_arena *arena, const struct node_relay_context *context,
                                  struct base_slice request, const struct cql_prepared **out,
                                  struct base_err *err);

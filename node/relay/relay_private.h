@@ -3,6 +3,7 @@
 #define NODE_RELAY_RELAY_PRIVATE_H
 
 #include "base/arena.h"
+#include "cql/auth/requirements.h"
 #include "model/page/command.h"
 #include "node/backend/relay.h"
 #include "node/relay/relay.h"
@@ -30,11 +31,9 @@ int nodei_relay_reject(struct base_err *err);
 /* Looks up a table for r->err. Returns STALE if it does not exist. */
 BASE_MUST int nodei_relay_find_table(struct nodei_relayed *r, struct base_uuid id,
                                      const struct model_table **out);
-/* Makes the request need the permissions of a statement of the given kind on `table`. A SELECT or
- * an ALTER TABLE also needs UNMASK if `masked` is not NULL. Returns NOMEM on failure. */
-BASE_MUST int nodei_relay_require(struct nodei_relayed *r, enum cql_statement_kind kind,
-                                  const struct model_table *table,
-                                  const struct model_column *masked);
+/* Adds `access` to those that are authorized before the request executes, and audited after it.
+ * access.pkey must be empty; the executor authorizes each partition. Returns NOMEM on failure. */
+BASE_MUST int nodei_relay_require(struct nodei_relayed *r, struct cql_access access);
 
 BASE_MUST int nodei_relay_prepare_reads(struct nodei_relayed *r);       /* reads.c */
 BASE_MUST int nodei_relay_prepare_write(struct nodei_relayed *r);       /* writes.c */

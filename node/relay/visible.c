@@ -6,7 +6,6 @@
  *  2. A client receives only live cells of existing columns, as of about the node's present time.
  *  3. Removing masked cells changes neither whether a row is live nor when it expires. */
 #include "cql/auth/masks.h"
-#include "cql/auth/requirements.h"
 #include "model/schema/mask.h"
 #include "node/relay/relay_private.h"
 
@@ -61,7 +60,9 @@ int nodei_relay_admit_read(struct nodei_relayed *r, const struct model_table *ta
     struct model_read needs = command->cmd;
     needs.columns = given.columns ? given.columns : &(uint32_t){0};
     const struct model_table *owner = model_mask_get_owner(r->context.schema, table);
-    return nodei_relay_require(r, CQL_SELECT, table, model_read_find_masked(&needs, table, owner));
+    const struct model_column *masked = model_read_find_masked(&needs, table, owner);
+    return nodei_relay_require(r,
+                               (struct cql_access){CQL_PERMISSION_SELECT, table, .masked = masked});
 }
 
 /* An earlier time would reveal expired cells. At a later one, read repair would delete live

@@ -1,7 +1,6 @@
 /* Writes and transactions of a role. Their mutations are validated and built again
  * (cql/modify/rows.h), so a write can do nothing that the role's statements could not. */
 #include "base/consistency.h"
-#include "cql/auth/requirements.h"
 #include "cql/core/guard.h"
 #include "cql/modify/rows.h"
 #include "model/row/condition.h"
@@ -34,7 +33,8 @@ static int require_writes(struct nodei_relayed *r, struct base_slice mutations, 
         if (!(*last = model_schema_table_by_id(r->context.schema, m.table_id)))
             return base_err_set(r->err, BASE_E_INVALID,
                                 "the table does not exist: it was dropped before the write");
-        BASE_TRY(nodei_relay_require(r, deletes_rows(m) ? CQL_DELETE : CQL_UPDATE, *last, NULL));
+        const struct cql_access write = {CQL_PERMISSION_MODIFY, *last, .deletes = deletes_rows(m)};
+        BASE_TRY(nodei_relay_require(r, write));
     }
     return BASE_OK;
 }
@@ -133,8 +133,9 @@ static int require_condition(struct nodei_relayed *r, const struct cql_write *wr
     while (count-- && model_condition_decode(&in, &condition)) {
         needs.columns = &condition.column;
         needs.column_count = condition.kind == MODEL_CONDITION_COLUMN;
-        BASE_TRY(nodei_relay_require(r, CQL_SELECT, table,
-                                     model_read_find_masked(&needs, table, table)));
+        const struct cql_access read = {CQL_PERMISSION_SELECT, table,
+                                        .masked = model_read_find_masked(&needs, table, table)};
+        BASE_TRY(nodei_relay_require(r, read));
     }
     return BASE_OK;
 }

@@ -87,7 +87,7 @@ void serveri_audit_end(struct serveri_call *call, enum serveri_language language
         (void)!base_json_get_string(body, "keyspace", &keyspace);
 
     const struct auth_audit_statement statement = {base_buf_view(&query), base_buf_view(&keyspace),
-                                                   NULL};
+                                                   NULL, NULL};
     if (language == SERVERI_CQL)
         serveri_audit_cql(call, &statement, rc, &call->err);
     else

@@ -1,4 +1,5 @@
 /* Describes the requests of the native protocol to the audit log (features/auth/audit/audit.h). */
+#include "cql/auth/requirements.h"
 #include "cql/exec.h"
 #include "server/native/native_private.h"
 
@@ -34,15 +35,20 @@ static struct auth_audit_statement get_batch_statement(const void *ctx, size_t i
                               r->batch.statements[index].text, r->keyspace);
 }
 
-/* Describes an access of a relayed request. */
+/* Describes element `index` of the accesses of a relayed request followed by its statements. The
+ * result has no text if there is no such element. */
 static struct auth_audit_statement get_relayed_part(const void *ctx, size_t index)
 {
     const struct serveri_native_request *r = ctx;
-    const struct cql_prepared *part = r->prepared->parts;
-    while (index--)
-        part = part->next_part;
-    return describe_statement(
-        NULL, part, part->statement->text.len ? part->statement->text : r->text, r->keyspace);
+    for (const struct cql_access *a = r->prepared->accesses; a; a = a->next)
+        if (index-- == 0)
+            return (struct auth_audit_statement){r->text, .access = a};
+
+    for (const struct cql_prepared *p = r->prepared->parts; p; p = p->next_part)
+        if (index-- == 0)
+            return describe_statement(
+                NULL, p, p->statement->text.len ? p->statement->text : r->text, r->keyspace);
+    return (struct auth_audit_statement){0};
 }
 
 void serveri_audit_request(struct serveri_native_request *r, int rc, const struct base_err *err)
@@ -61,15 +67,13 @@ void serveri_audit_request(struct serveri_native_request *r, int rc, const struc
 
     struct auth_audit_request request = {
         .client = serveri_audit_describe_client(r->conn),
-        .is_relayed = r->is_relayed,
         .is_prepare = r->opcode == CQL_OPCODE_PREPARE,
         .statement = describe_statement(r->entry, r->prepared, r->text, r->keyspace),
         .get_statement = r->opcode == CQL_OPCODE_BATCH ? get_batch_statement : NULL,
         .statement_count = r->batch.statement_count,
         .ctx = r};
 
-    for (const struct cql_prepared *part = r->is_relayed && r->prepared ? r->prepared->parts : NULL;
-         part; part = part->next_part) {
+    while (r->is_relayed && r->prepared && get_relayed_part(r, request.statement_count).text.len) {
         request.statement = get_relayed_part(r, 0);
         request.get_statement = request.statement_count++ ? get_relayed_part : NULL;
     }

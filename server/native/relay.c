@@ -55,7 +55,7 @@ void serveri_relay_respond(struct serveri_native_request *r)
     struct cql_exec *exec = &r->exec;
 
     /* A request that names no table is not worth a record. */
-    r->is_audited |= exec->rc == BASE_OK && !r->prepared->parts;
+    r->is_audited |= exec->rc == BASE_OK && !r->prepared->accesses;
     serveri_audit_request(r, exec->rc == BASE_E_CONDITION ? BASE_OK : exec->rc, &exec->err);
 
     node_relay_end(exec, node_schema_epoch(r->conn->native->node));

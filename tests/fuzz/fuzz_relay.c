@@ -73,11 +73,10 @@ static int check_requirement(void *ctx, const struct cql_requirement *wanted, st
     return base_err_set(err, BASE_E_UNAUTHORIZED, "denied");
 }
 
-static int authorize(struct cql_ports *ports, const struct cql_prepared *prepared,
-                     struct base_slice keyspace, struct base_err *err)
+static int authorize(struct cql_ports *ports, const struct cql_action *action, struct base_err *err)
 {
     (void)ports;
-    return cql_check_requirements(prepared, keyspace, check_requirement, NULL, err);
+    return cql_check_requirements(action, check_requirement, NULL, err);
 }
 
 /* Checks a read that has reached the coordinator. Returns the page of the stored rows for it. */

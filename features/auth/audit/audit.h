@@ -18,6 +18,7 @@ struct base_json_writer;
 struct base_log;
 struct base_random;
 struct model_table;
+struct cql_access;
 struct cql_statement;
 struct node;
 struct auth_audit;
@@ -47,18 +48,18 @@ struct auth_audit_client {
 /* The outcome of a request whose client disconnected before it had any effect. */
 #define AUTH_AUDIT_CANCELLED BASE_E_INTERRUPTED
 
-/* One CQL statement. Its bound values are never recorded. */
+/* One CQL statement, or one access of a relayed request. Bound values are never recorded. */
 struct auth_audit_statement {
     struct base_slice text;     /* any bytes; empty if the text is unknown */
     struct base_slice keyspace; /* the keyspace of unqualified names; may be empty */
     /* The syntax tree of `text`. If it is NULL, the log parses the text, unless that is long. */
     const struct cql_statement *tree;
+    const struct cql_access *access; /* if not NULL, it takes the place of `tree` */
 };
 /* A request that executes or prepares one CQL statement, or that executes a BATCH message. */
 struct auth_audit_request {
     struct auth_audit_client client;
     bool is_prepare;
-    bool is_relayed; /* the statements only stand for the accesses of a relayed request */
     struct auth_audit_statement statement; /* unused in a BATCH */
     /* Only a BATCH has this function, which returns its statement `index`. */
     struct auth_audit_statement (*get_statement)(const void *ctx, size_t index);

@@ -156,16 +156,34 @@ static struct kind classify(const struct cql_statement *s)
     return (struct kind){NODE_AUDIT_OTHER, "UNSUPPORTED", NOTHING};
 }
 
+static struct kind classify_access(const struct cql_access *a)
+{
+    if (a->permission == CQL_PERMISSION_SELECT)
+        return (struct kind){NODE_AUDIT_QUERY, "SELECT", TABLE};
+    if (a->permission == CQL_PERMISSION_MODIFY)
+        return (struct kind){NODE_AUDIT_DML, a->deletes ? "DELETE" : "UPDATE", TABLE};
+    if (a->permission == CQL_PERMISSION_DROP)
+        return (struct kind){NODE_AUDIT_DDL, a->table->view ? "DROP_VIEW" : "DROP_TABLE", TABLE};
+    return (struct kind){NODE_AUDIT_DDL, "ALTER_TABLE", TABLE};
+}
+
 /* Returns the record of `s` without its text and outcome. `tree` is NULL if it is unknown. */
 static struct authi_audit_record describe(const struct recorder *r,
                                           const struct auth_audit_statement *s)
 {
     struct authi_audit_record record = {.client = &r->request->client};
-    const struct kind kind = s->tree ? classify(s->tree) : (struct kind){.scope = NOTHING};
+    const struct kind kind = s->access ? classify_access(s->access)
+                             : s->tree ? classify(s->tree)
+                                       : (struct kind){.scope = NOTHING};
     const bool is_prepare = r->request->is_prepare;
     record.category = is_prepare ? NODE_AUDIT_PREPARE : kind.category;
     record.type = is_prepare ? "PREPARE_STATEMENT" : kind.type;
 
+    if (s->access) {
+        record.keyspace = s->access->table->keyspace;
+        record.table = s->access->table->name;
+        return record;
+    }
     if (!s->tree) {
         record.has_unknown_keyspace = true;
         if (r->rc == BASE_OK || r->rc == AUTH_AUDIT_CANCELLED) {
@@ -218,7 +236,7 @@ static void record_statement(struct recorder *r, const struct auth_audit_stateme
     const bool reads = probe.category == NODE_AUDIT_QUERY;
     if ((reads || probe.category == NODE_AUDIT_DML) && model_is_database_table(record.table)) {
         authi_audit_record_database(r->audit, record.client, record.keyspace, !reads);
-        if (reads && r->request->is_relayed && r->rc == BASE_OK)
+        if (reads && s->access && r->rc == BASE_OK)
             return;
     }
 
@@ -228,10 +246,10 @@ static void record_statement(struct recorder *r, const struct auth_audit_stateme
     if (is_child && !r->batch_id[0])
         append_heading(r);
     record.batch_id = is_child ? r->batch_id : NULL;
-    set_text(r, &record, s->text, !s->tree);
-    /* An error may quote a bound value, or another statement of the batch. */
+    set_text(r, &record, s->text, !s->tree && !s->access);
+    /* An error may quote a bound value, the data of an access, or another statement of the batch. */
     const bool may_quote =
-        !is_child && (!s->tree || s->tree->bind_count == 0 || r->request->is_prepare);
+        !is_child && !s->access && (!s->tree || s->tree->bind_count == 0 || r->request->is_prepare);
     authi_audit_record_set_outcome(&record, r->rc, is_child ? NULL : r->err, may_quote);
     authi_audit_append(r->audit, &record);
 }
@@ -262,8 +280,8 @@ static void record_tree(struct recorder *r, const struct auth_audit_statement *s
     }
     for (const struct cql_statement *child = s->tree->modify.statements; child; child = child->next)
         if (child->target.name.len) /* the result of a transaction need not name a table */
-            record_statement(
-                r, &(struct auth_audit_statement){get_child_text(r, child), s->keyspace, child});
+            record_statement(r, &(struct auth_audit_statement){get_child_text(r, child),
+                                                               s->keyspace, child, NULL});
 }
 
 /* A statement that failed before it was prepared comes without its syntax tree. */
@@ -272,7 +290,7 @@ static void parse_and_record(struct recorder *r, struct auth_audit_statement s)
     struct base_arena arena;
     struct cql_statement *parsed;
     base_arena_init(&arena);
-    if (!s.tree && s.text.len && s.text.len <= AUTHI_AUDIT_TEXT_MAX &&
+    if (!s.tree && !s.access && s.text.len && s.text.len <= AUTHI_AUDIT_TEXT_MAX &&
         s.text.len <= r->parse_left) {
         r->parse_left -= s.text.len;
         if (cql_parse(&arena, s.text, &parsed, NULL) == BASE_OK)

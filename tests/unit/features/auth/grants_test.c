@@ -88,7 +88,8 @@ TEST(every_statement_declares_a_requirement)
     for (int kind = 0; kind <= CQL_STATEMENT_KIND_COUNT; kind++) {
         int count = 0;
         p.kind = (enum cql_statement_kind)kind;
-        const int rc = cql_check_requirements(&p, BASE_SLICE_LIT("lab"), count_check, &count, NULL);
+        const struct cql_action action = {&p, .keyspace = BASE_SLICE_LIT("lab")};
+        const int rc = cql_check_requirements(&action, count_check, &count, NULL);
         ck_assert_msg(kind < CQL_STATEMENT_KIND_COUNT ? rc == BASE_OK && count > 0
                                                       : rc == BASE_E_UNAUTHORIZED,
                       "statement kind %d", kind);
