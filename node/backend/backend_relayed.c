@@ -12,7 +12,6 @@
 #include "node/backend/relay.h"
 
 #include "base/consistency.h"
-#include "model/page/command.h"
 #include "model/row/mutation.h"
 #include "model/schema/mask.h"
 #include "model/type/key.h"
@@ -34,32 +33,29 @@ enum {
 
 enum { FRAME_HEAD_LEN_MAX = 128 }; /* what the native protocol adds to the body of a request */
 
+#define MALFORMED "the node's response is malformed"
+
 static int report_malformed(struct base_err *err)
 {
-    return base_err_set(err, BASE_E_CORRUPT, "the node's response is malformed");
+    return base_err_set(err, BASE_E_CORRUPT, MALFORMED);
 }
 
 /* Reads. */
 
 struct relayed_pages {
-    struct node_pages pages;
-    struct node_session *session;
+    /* responses[0] is the read's part of a response, and is empty until that has arrived. */
+    struct nodei_remote_read read;
     const struct model_table *table;
-    struct model_read needs;      /* the reader's command */
-    struct model_command command; /* for the next page */
-    uint8_t head[2];              /* the consistency level and the replica */
-    bool is_waiting;              /* invariant 1 */
-    bool fetches_ahead;           /* invariant 3 */
-    void *sent;                   /* the request for the next page, if that is in flight */
-    struct base_buf result;       /* its part of a response; empty until that has arrived */
-    struct base_buf after;        /* the position after which the next page starts */
-    uint32_t *columns;            /* storage for the columns of a projected command */
-    size_t column_cap;
+    struct model_read needs; /* the reader's command */
+    uint8_t head[2];         /* the consistency level and the replica */
+    bool is_waiting;         /* invariant 1 */
+    bool fetches_ahead;      /* invariant 3 */
+    void *sent;              /* the request for the next page, if that is in flight */
 };
 
 static struct relayed_pages *relayed_pages_of(struct node_pages *pages)
 {
-    return BASE_CONTAINER(pages, struct relayed_pages, pages);
+    return BASE_CONTAINER(pages, struct relayed_pages, read.pages);
 }
 
 /* Consumes the result of one read. */
@@ -75,7 +71,7 @@ static int put_request(const struct relayed_pages *p, struct base_buf *scratch,
                        struct base_buf *out)
 {
     base_buf_reset(scratch);
-    BASE_TRY(model_command_encode(&p->command, scratch));
+    BASE_TRY(model_command_encode(&p->read.command, scratch));
     base_buf_add(out, p->head, sizeof p->head);
     base_buf_add_bytes(out, base_buf_view(scratch));
     return base_buf_end(out);
@@ -86,7 +82,7 @@ static int put_request(const struct relayed_pages *p, struct base_buf *scratch,
 static int fetch_pages(struct relayed_pages *const *all, size_t count, bool waits,
                        struct base_err *err)
 {
-    struct node_session *session = all[0]->session;
+    struct node_session *session = all[0]->read.session;
     struct base_buf request, response;
     int rc = BASE_OK;
     base_buf_init(&request, SIZE_MAX / 2);
@@ -100,11 +96,12 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, bool wait
                                    .parts = &body,
                                    .part_count = 1,
                                    .keyspace = all[0]->table->keyspace,
-                                   .pkey = all[0]->command.cmd.pkey,
+                                   .pkey = all[0]->read.command.cmd.pkey,
                                    .consistency = all[0]->head[0],
                                    .sent = all[0]->sent,
                                    .only_sends = !waits,
-                                   .response = count > 1 || !waits ? &response : &all[0]->result};
+                                   .response = count > 1 || !waits ? &response
+                                                                   : &all[0]->read.responses[0]};
     struct nodei_retries retries = {0};
     while (rc == BASE_OK &&
            (rc = session->node->backend->relay(session, &call, err)) == BASE_E_OVERLOADED &&
@@ -121,7 +118,7 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, bool wait
         if (!get_result(&in, &(uint8_t){0}, &(uint64_t){0}, &page))
             rc = report_malformed(err);
         else if (page.len)
-            rc = base_buf_put(&all[i]->result, start, (size_t)(in.next - start));
+            rc = base_buf_put(&all[i]->read.responses[0], start, (size_t)(in.next - start));
     }
 
     base_buf_fini(&request);
@@ -140,8 +137,8 @@ static int fetch_waiting(struct node_session *session, struct base_err *err)
     for (; group->first && count < BASE_COUNT(all); group->first = group->first->next_in_group) {
         struct relayed_pages *p = all[count++] = relayed_pages_of(group->first);
         p->is_waiting = false;
-        if (count > LARGE_READS_MAX && p->command.limits.bytes_max > SMALL_PAGE_BYTES)
-            p->command.limits.bytes_max = SMALL_PAGE_BYTES;
+        if (count > LARGE_READS_MAX && p->read.command.limits.bytes_max > SMALL_PAGE_BYTES)
+            p->read.command.limits.bytes_max = SMALL_PAGE_BYTES;
     }
     if (!group->first)
         group->last = NULL;
@@ -149,8 +146,9 @@ static int fetch_waiting(struct node_session *session, struct base_err *err)
     const int rc = fetch_pages(all, count, true, err);
     for (size_t i = 0; i < count; i++) {
         nodei_group_note_result(group, all[i]->table->id,
-                                all[i]->result.len && all[i]->result.len < SMALL_PAGE_BYTES);
-        all[i]->command.limits.bytes_max = all[i]->needs.size_bytes_max;
+                                all[i]->read.responses[0].len &&
+                                    all[i]->read.responses[0].len < SMALL_PAGE_BYTES);
+        all[i]->read.command.limits.bytes_max = all[i]->needs.size_bytes_max;
     }
     return rc;
 }
@@ -185,22 +183,14 @@ int nodei_check_unmasked(struct node *node, const struct model_table *table,
 static int advance_command(struct relayed_pages *p, const struct model_page_end *end,
                            struct base_err *err)
 {
-    base_buf_reset(&p->after);
-    base_buf_add_slice(&p->after, end->pkey);
-    base_buf_add_slice(&p->after, end->ckey);
-    BASE_TRY(base_err_explain(err, base_buf_end(&p->after), "read"));
+    BASE_TRY(nodei_remote_read_advance(&p->read, end, err));
+    p->read.command.rank.count = 0;
 
-    p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
-    p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
-    p->command.rank.count = 0;
-    p->pages.end_pkey = p->command.after_pkey;
-    p->pages.end_ckey = p->command.after_ckey;
-
-    if (p->command.limits.rows_max < PAGE_ROWS / 2)
-        p->command.limits.rows_max *= 2;
-    else if (p->command.limits.rows_max < LONG_PAGE_ROWS &&
-             (p->command.blocks || nodei_read_is_unlimited(&p->needs)))
-        p->command.limits.rows_max = LONG_PAGE_ROWS;
+    if (p->read.command.limits.rows_max < PAGE_ROWS / 2)
+        p->read.command.limits.rows_max *= 2;
+    else if (p->read.command.limits.rows_max < LONG_PAGE_ROWS &&
+             (p->read.command.blocks || nodei_read_is_unlimited(&p->needs)))
+        p->read.command.limits.rows_max = LONG_PAGE_ROWS;
 
     if (p->fetches_ahead)
         (void)fetch_pages(&p, 1, false, NULL);
@@ -211,7 +201,7 @@ static int advance_command(struct relayed_pages *p, const struct model_page_end 
 static int request_next(struct node_pages *pages, struct base_err *err)
 {
     (void)err;
-    base_buf_reset(&relayed_pages_of(pages)->result);
+    base_buf_reset(&relayed_pages_of(pages)->read.responses[0]);
     return BASE_OK;
 }
 
@@ -222,28 +212,26 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
     while (p->is_waiting) {
         /* Other errors of a request with several reads may concern only one of them. */
         const bool is_alone =
-            p->session->backend.read_group.first == pages && !pages->next_in_group;
-        const int rc = fetch_waiting(p->session, err);
+            p->read.session->backend.read_group.first == pages && !pages->next_in_group;
+        const int rc = fetch_waiting(p->read.session, err);
         if (rc != BASE_OK && (is_alone || rc == BASE_E_INTERRUPTED || rc == BASE_E_UNAVAILABLE ||
                               rc == BASE_E_TIMEOUT))
             return rc;
         base_err_clear(err);
     }
-    if (!p->result.len)
+    if (!p->read.responses[0].len)
         BASE_TRY(fetch_pages(&p, 1, true, err));
 
-    struct base_reader in = base_reader(base_buf_view(&p->result));
+    struct base_reader in = base_reader(base_buf_view(&p->read.responses[0]));
     struct model_page_end end;
     uint64_t tombstones;
     uint8_t is_masked;
     if (!get_result(&in, &is_masked, &tombstones, page))
         return report_malformed(err);
 
-    const int rc = model_page_validate(*page, p->command.cmd.reversed, p->command.blocks, &end);
-    if (rc != BASE_OK)
-        return rc == BASE_E_NOMEM ? base_err_no_memory(err, "read") : report_malformed(err);
+    BASE_TRY(nodei_remote_read_validate(&p->read, *page, MALFORMED, &end, err));
     if (is_masked)
-        BASE_TRY(nodei_check_unmasked(p->session->node, p->table, &p->needs, err));
+        BASE_TRY(nodei_check_unmasked(p->read.session->node, p->table, &p->needs, err));
 
     pages->dead.tombstones += tombstones;
     *more = end.more;
@@ -253,15 +241,13 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
 static void close_pages(struct node_pages *pages)
 {
     struct relayed_pages *p = relayed_pages_of(pages);
-    struct nodei_read_group *group = &p->session->backend.read_group;
+    struct nodei_read_group *group = &p->read.session->backend.read_group;
 
     if (p->sent)
-        p->session->node->backend->abandon_relayed(p->session, p->sent);
+        p->read.session->node->backend->abandon_relayed(p->read.session, p->sent);
     p->sent = NULL;
 
-    /* A connection keeps many closed reads, which must not each retain a large page. */
-    if (p->result.cap > SMALL_PAGE_BYTES)
-        base_buf_fini(&p->result);
+    nodei_remote_read_trim(&p->read, SMALL_PAGE_BYTES);
     if (!p->is_waiting)
         return;
 
@@ -273,49 +259,29 @@ static void close_pages(struct node_pages *pages)
     p->is_waiting = false;
 }
 
-static void free_pages(struct node_pages *pages)
-{
-    struct relayed_pages *p = relayed_pages_of(pages);
-    base_buf_fini(&p->result);
-    base_buf_fini(&p->after);
-    free(p->columns);
-    free(p);
-}
-
-static struct relayed_pages *new_pages(struct node_session *session)
-{
-    static const struct node_pages_ops ops = {request_next, take_page, close_pages, free_pages};
-    struct relayed_pages *p = calloc(1, sizeof *p);
-    if (!p)
-        return NULL;
-
-    node_pages_init(&p->pages, &ops);
-    p->session = session;
-    base_buf_init(&p->result, SIZE_MAX / 2);
-    base_buf_init(&p->after, SIZE_MAX / 2);
-    return p;
-}
+static const struct node_pages_ops pages_ops = {request_next, take_page, close_pages,
+                                                nodei_remote_read_free};
 
 static struct node_pages *open_segment(struct node_pages *pages, const struct model_read *cmd)
 {
     const struct relayed_pages *whole = relayed_pages_of(pages);
-    struct relayed_pages *p = new_pages(whole->session);
+    struct relayed_pages *p = nodei_remote_read_new(whole->read.session, &pages_ops, sizeof *p);
     if (!p)
         return NULL;
 
     p->table = whole->table;
     p->needs = whole->needs;
     memcpy(p->head, whole->head, sizeof p->head);
-    p->command = whole->command;
-    p->command.cmd = *cmd;
-    p->command.after_pkey = p->command.after_ckey = (struct base_slice){0};
-    p->command.limits.rows_max = NODEI_SEGMENT_PAGE_ROWS;
-    p->command.blocks = model_command_choose_blocks(&p->command, p->table);
+    p->read.command = whole->read.command;
+    p->read.command.cmd = *cmd;
+    p->read.command.after_pkey = p->read.command.after_ckey = (struct base_slice){0};
+    p->read.command.limits.rows_max = NODEI_SEGMENT_PAGE_ROWS;
+    p->read.command.blocks = model_command_choose_blocks(&p->read.command, p->table);
     p->fetches_ahead = true;
 
-    node_pages_begin(&p->pages, false);
+    node_pages_begin(&p->read.pages, false);
     (void)fetch_pages(&p, 1, false, NULL);
-    return &p->pages;
+    return &p->read.pages;
 }
 
 /* Implements node_pages_open_fn. The reader enforces the limits and the filters of `cmd`; here they
@@ -324,10 +290,11 @@ static int open_pages(struct node_session *session, const struct model_table *ta
                       const struct model_read *cmd, int consistency, struct node_stream *stream,
                       struct base_err *err)
 {
-    struct relayed_pages *p = stream->pages ? relayed_pages_of(stream->pages) : new_pages(session);
+    struct relayed_pages *p = stream->pages ? relayed_pages_of(stream->pages)
+                                            : nodei_remote_read_new(session, &pages_ops, sizeof *p);
     if (!p)
         return base_err_no_memory(err, "read");
-    stream->pages = &p->pages;
+    stream->pages = &p->read.pages;
 
     const bool has_writes = stream->txn && stream->txn->count;
     const bool is_limited = cmd->row_limit && cmd->row_limit < PAGE_ROWS &&
@@ -337,7 +304,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->needs = *cmd;
     p->head[0] = (uint8_t)consistency;
     p->head[1] = (uint8_t)session->policy.replica;
-    p->command = (struct model_command){
+    p->read.command = (struct model_command){
         .cmd = *cmd,
         .limits = {.rows_max = is_limited ? cmd->row_limit : PAGE_ROWS,
                    .partition_rows_max = limits_partitions ? cmd->partition_row_limit : UINT64_MAX,
@@ -346,25 +313,21 @@ static int open_pages(struct node_session *session, const struct model_table *ta
         .index = cmd->filters,
         .index_count = cmd->filter_count};
     if (cmd->rank && !cmd->no_index)
-        p->command.rank = *cmd->rank;
+        p->read.command.rank = *cmd->rank;
 
     /* A projected page must not be merged. node_pages_read() sets `no_index` if it will be. */
-    p->command.is_projected = cmd->columns && !cmd->times && !(has_writes && cmd->no_index) &&
-                              (cmd->omits_values || !stream->raw) &&
-                              base_array_reserve((void **)&p->columns, &p->column_cap,
-                                                 cmd->column_count + cmd->filter_count + 1,
-                                                 sizeof *p->columns) == BASE_OK &&
-                              model_read_project(&p->command.cmd, table, p->columns);
-    p->command.blocks = model_command_choose_blocks(&p->command, table);
+    nodei_remote_read_project(&p->read, table,
+                              !cmd->times && !(has_writes && cmd->no_index) &&
+                                  (cmd->omits_values || !stream->raw));
 
-    base_buf_reset(&p->result);
-    p->pages.cmd = nodei_read_is_unlimited(cmd) ? &p->command.cmd : NULL;
-    p->pages.open_segment = open_segment;
-    p->pages.segments_max = 6; /* each needs a connection */
+    base_buf_reset(&p->read.responses[0]);
+    p->read.pages.cmd = nodei_read_is_unlimited(cmd) ? &p->read.command.cmd : NULL;
+    p->read.pages.open_segment = open_segment;
+    p->read.pages.segments_max = 6; /* each needs a connection */
     p->fetches_ahead = false;
     p->is_waiting = true;
-    nodei_group_add(&session->backend.read_group, &p->pages);
-    node_pages_begin(&p->pages, cmd->reversed);
+    nodei_group_add(&session->backend.read_group, &p->read.pages);
+    node_pages_begin(&p->read.pages, cmd->reversed);
     return BASE_OK;
 }
 

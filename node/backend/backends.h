@@ -2,6 +2,7 @@
 #ifndef NODE_BACKEND_BACKENDS_H
 #define NODE_BACKEND_BACKENDS_H
 
+#include "model/page/command.h"
 #include "node/backend/backend.h"
 
 struct nodei_write_call;
@@ -23,6 +24,41 @@ static inline int nodei_backend_wait(const struct node_backend *backend, struct 
 extern const struct node_backend nodei_backend_local; /* standalone store (backend_local.c) */
 extern const struct node_backend
     nodei_backend_cluster; /* member or coordinator-only node (backend_cluster.c) */
+
+/* Another process: the owner of a data directory, or a node that serves a role. (pages.c) */
+
+/* A read whose pages are requested with an encoded model_command. The server keeps nothing between
+ * requests, so each names the position to resume from. This is the first member of the backend's
+ * own struct, and only the session's thread uses it. */
+struct nodei_remote_read {
+    struct node_pages pages;
+    struct node_session *session;
+    struct model_command command;          /* for the next page */
+    struct base_buf request, responses[2]; /* the backend uses these as it needs */
+    struct base_buf after;                 /* storage for the position in `command` */
+    uint32_t *columns;                     /* storage for the columns of a projected command */
+    size_t column_cap;
+};
+/* Allocates a zeroed struct of `size` bytes, and initializes the struct nodei_remote_read with which
+ * it begins. Returns NULL if memory is exhausted. ops->free must be nodei_remote_read_free(). */
+void *nodei_remote_read_new(struct node_session *session, const struct node_pages_ops *ops,
+                            size_t size);
+void nodei_remote_read_free(struct node_pages *pages);
+/* If `may_project` is set, makes the command ask for only the values that it needs, unless those
+ * are all. They include those of its filters, which the client applies again. Then chooses whether
+ * the pages may have columnar blocks. */
+void nodei_remote_read_project(struct nodei_remote_read *r, const struct model_table *table,
+                               bool may_project);
+/* Validates a received page and sets *end. Returns NOMEM, or CORRUPT with the text `malformed`. */
+BASE_MUST int nodei_remote_read_validate(const struct nodei_remote_read *r, struct base_slice page,
+                                         const char *malformed, struct model_page_end *end,
+                                         struct base_err *err);
+/* Makes the next page start after `end`. Returns NOMEM on failure. */
+BASE_MUST int nodei_remote_read_advance(struct nodei_remote_read *r,
+                                        const struct model_page_end *end, struct base_err *err);
+/* Frees each response that occupies more than `size_max` bytes. A connection keeps many closed
+ * reads, which must not each retain a large page. */
+void nodei_remote_read_trim(struct nodei_remote_read *r, size_t size_max);
 
 /* A standalone store. */
 

@@ -314,3 +314,72 @@ void node_pages_release_stream(struct node_stream *stream)
     int rc = model_merge_reopen(stream->source, NULL, 0, &none, NULL); /* closes the pages */
     BASE_ASSERT(rc == BASE_OK);
 }
+
+/* Reads from another process (backends.h). */
+
+void *nodei_remote_read_new(struct node_session *session, const struct node_pages_ops *ops,
+                            size_t size)
+{
+    struct nodei_remote_read *r = calloc(1, size);
+    if (!r)
+        return NULL;
+
+    node_pages_init(&r->pages, ops);
+    r->session = session;
+    base_buf_init(&r->request, SIZE_MAX / 2);
+    r->responses[0] = r->responses[1] = r->after = r->request; /* it has no memory yet */
+    return r;
+}
+
+void nodei_remote_read_free(struct node_pages *pages)
+{
+    struct nodei_remote_read *r = BASE_CONTAINER(pages, struct nodei_remote_read, pages);
+    nodei_remote_read_trim(r, 0);
+    base_buf_fini(&r->request);
+    base_buf_fini(&r->after);
+    free(r->columns);
+    free(r);
+}
+
+void nodei_remote_read_project(struct nodei_remote_read *r, const struct model_table *table,
+                               bool may_project)
+{
+    struct model_read *cmd = &r->command.cmd;
+    r->command.is_projected = may_project && cmd->columns &&
+                              base_array_reserve((void **)&r->columns, &r->column_cap,
+                                                 cmd->column_count + cmd->filter_count + 1,
+                                                 sizeof *r->columns) == BASE_OK &&
+                              model_read_project(cmd, table, r->columns);
+    r->command.blocks = model_command_choose_blocks(&r->command, table);
+}
+
+int nodei_remote_read_validate(const struct nodei_remote_read *r, struct base_slice page,
+                               const char *malformed, struct model_page_end *end,
+                               struct base_err *err)
+{
+    const int rc = model_page_validate(page, r->command.cmd.reversed, r->command.blocks, end);
+    if (rc == BASE_E_NOMEM)
+        return base_err_no_memory(err, "read");
+    return rc == BASE_OK ? rc : base_err_set(err, BASE_E_CORRUPT, "%s", malformed);
+}
+
+int nodei_remote_read_advance(struct nodei_remote_read *r, const struct model_page_end *end,
+                              struct base_err *err)
+{
+    base_buf_reset(&r->after);
+    base_buf_add_slice(&r->after, end->pkey);
+    base_buf_add_slice(&r->after, end->ckey);
+    BASE_TRY(base_err_explain(err, base_buf_end(&r->after), "read"));
+
+    r->pages.end_pkey = r->command.after_pkey = base_slice(r->after.data, end->pkey.len);
+    r->pages.end_ckey = r->command.after_ckey =
+        base_slice(r->after.data + end->pkey.len, end->ckey.len);
+    return BASE_OK;
+}
+
+void nodei_remote_read_trim(struct nodei_remote_read *r, size_t size_max)
+{
+    for (size_t i = 0; i < BASE_COUNT(r->responses); i++)
+        if (r->responses[i].cap > size_max)
+            base_buf_fini(&r->responses[i]);
+}

@@ -5,7 +5,6 @@
  * and share the calls to the owner. */
 #include "node/client.h"
 #include "lsm/spill/spill.h"
-#include "model/page/command.h"
 #include "model/row/read.h"
 #include "model/schema/change.h"
 #include "node/backend/backends.h"
@@ -485,10 +484,8 @@ static int call_logs_at_owner(struct node_session *session, struct node_log_call
 enum { READS_AHEAD = 4, SMALL_PAGE_BYTES = 8192 };
 
 struct owner_pages {
-    struct node_pages pages;
-    struct node_session *session;
-    struct model_command command;
-    struct base_buf request;
+    /* The owner produces the next page for one response while the other is read. */
+    struct nodei_remote_read read;
     uint8_t head[NODEI_TXN_HEAD_MAX];
     struct base_slice parts[2]; /* the head, if there is one, and `request` */
     bool uses_snapshot;         /* the read is part of the session's transaction */
@@ -496,32 +493,28 @@ struct owner_pages {
     bool is_received;           /* the next page is `received`, in the other response */
     struct base_slice received;
     int consistency;
-    /* Double buffering: the owner produces the next page while the current one is read. */
-    struct base_buf responses[2];
     int at;                     /* Index of the response that is being read. */
     struct nodei_ipc_call call; /* in flight if `requested` is set */
     bool requested;
     bool is_grouped; /* the read was opened in a group, and its first page has not been taken */
-    struct base_buf after; /* the position after which the next page starts */
-    uint32_t *columns;     /* storage for the columns of a projected command */
-    size_t column_cap;
 };
 
 static struct owner_pages *owner_pages_of(struct node_pages *pages)
 {
-    return BASE_CONTAINER(pages, struct owner_pages, pages);
+    return BASE_CONTAINER(pages, struct owner_pages, read.pages);
 }
 
 static int encode_request(struct owner_pages *p, struct base_err *err)
 {
-    p->is_counted = p->command.cmd.live_only && p->session->node->attachment;
+    p->is_counted = p->read.command.cmd.live_only && p->read.session->node->attachment;
 
-    base_buf_reset(&p->request);
-    base_buf_add_u8(&p->request, p->is_counted ? NODEI_REQUEST_COUNTED_PAGE : NODEI_REQUEST_PAGE);
-    base_buf_add_u8(&p->request, (uint8_t)p->consistency);
-    const int rc = model_command_encode(&p->command, &p->request);
+    base_buf_reset(&p->read.request);
+    base_buf_add_u8(&p->read.request,
+                    p->is_counted ? NODEI_REQUEST_COUNTED_PAGE : NODEI_REQUEST_PAGE);
+    base_buf_add_u8(&p->read.request, (uint8_t)p->consistency);
+    const int rc = model_command_encode(&p->read.command, &p->read.request);
 
-    p->parts[1] = base_buf_view(&p->request);
+    p->parts[1] = base_buf_view(&p->read.request);
     return base_err_explain(err, rc, "read");
 }
 
@@ -530,14 +523,14 @@ static int encode_request(struct owner_pages *p, struct base_err *err)
 static int fetch_page(struct owner_pages *p, struct base_buf *response, struct base_slice *page,
                       struct base_err *err)
 {
-    const struct nodei_txn_call call = {.session = p->session,
-                                        .state =
-                                            p->uses_snapshot ? p->session->serial.txn_state : NULL,
-                                        .parts = &p->parts[1],
-                                        .count = 1,
-                                        .can_resend = true,
-                                        .send = nodei_send_plainly,
-                                        .response = response};
+    const struct nodei_txn_call call = {
+        .session = p->read.session,
+        .state = p->uses_snapshot ? p->read.session->serial.txn_state : NULL,
+        .parts = &p->parts[1],
+        .count = 1,
+        .can_resend = true,
+        .send = nodei_send_plainly,
+        .response = response};
     return nodei_call_in_txn(&call, page, err);
 }
 
@@ -546,15 +539,15 @@ static int begin_call(struct owner_pages *p, struct base_slice request, struct b
 {
     p->parts[0] = (struct base_slice){0};
     p->parts[1] = request;
-    if (p->uses_snapshot && p->session->serial.txn_state) {
-        struct nodei_txn_state state = *p->session->serial.txn_state;
+    if (p->uses_snapshot && p->read.session->serial.txn_state) {
+        struct nodei_txn_state state = *p->read.session->serial.txn_state;
         state.flags = NODEI_TXN_OMITS_READS;
         state.validated_len = state.reads.len = 0;
-        p->parts[0] = nodei_put_txn_head(p->session, &state, 0, p->head);
+        p->parts[0] = nodei_put_txn_head(p->read.session, &state, 0, p->head);
     }
 
     p->call = (struct nodei_ipc_call){
-        .node = p->session->node, .session = p->session, .parts = p->parts, .count = 2};
+        .node = p->read.session->node, .session = p->read.session, .parts = p->parts, .count = 2};
     return nodei_call_begin(&p->call, err);
 }
 
@@ -566,7 +559,7 @@ static int request_page(struct node_pages *pages, struct base_err *err)
         return BASE_OK;
 
     BASE_TRY(encode_request(p, err));
-    BASE_TRY(begin_call(p, base_buf_view(&p->request), err));
+    BASE_TRY(begin_call(p, base_buf_view(&p->read.request), err));
     p->requested = true;
     return BASE_OK;
 }
@@ -576,10 +569,10 @@ static int fetch_group(struct owner_pages *first, struct base_buf *request,
                        struct base_buf *response)
 {
     base_buf_add_u8(request, NODEI_REQUEST_PAGES);
-    for (struct node_pages *at = &first->pages;
+    for (struct node_pages *at = &first->read.pages;
          at && owner_pages_of(at)->uses_snapshot == first->uses_snapshot; at = at->next_in_group) {
         BASE_TRY(encode_request(owner_pages_of(at), NULL));
-        base_buf_add_bytes(request, base_buf_view(&owner_pages_of(at)->request));
+        base_buf_add_bytes(request, base_buf_view(&owner_pages_of(at)->read.request));
     }
 
     struct base_slice body, page;
@@ -589,13 +582,14 @@ static int fetch_group(struct owner_pages *first, struct base_buf *request,
     BASE_TRY(nodei_parse_response(response, &body, NULL));
 
     struct base_reader in = base_reader(body);
-    for (struct node_pages *at = &first->pages; at && base_get_raw(&in, sizeof(uint32_t), &page) &&
-                                                base_get_raw(&in, base_get_le32(page.data), &page);
+    for (struct node_pages *at = &first->read.pages;
+         at && base_get_raw(&in, sizeof(uint32_t), &page) &&
+         base_get_raw(&in, base_get_le32(page.data), &page);
          at = at->next_in_group) {
         struct owner_pages *p = owner_pages_of(at);
-        base_buf_reset(&p->responses[p->at ^ 1]);
-        BASE_TRY(base_buf_put_slice(&p->responses[p->at ^ 1], page));
-        p->received = base_buf_view(&p->responses[p->at ^ 1]);
+        base_buf_reset(&p->read.responses[p->at ^ 1]);
+        BASE_TRY(base_buf_put_slice(&p->read.responses[p->at ^ 1], page));
+        p->received = base_buf_view(&p->read.responses[p->at ^ 1]);
         p->is_received = true;
     }
     return BASE_OK;
@@ -625,34 +619,18 @@ static void submit_reads(struct node_session *session)
         at = at->next_in_group;
 }
 
-/* Advances the command so that the next page starts after `end`. */
-static int advance_command(struct owner_pages *p, const struct model_page_end *end,
-                           struct base_err *err)
-{
-    base_buf_reset(&p->after);
-    base_buf_add_slice(&p->after, end->pkey);
-    base_buf_add_slice(&p->after, end->ckey);
-    BASE_TRY(base_err_explain(err, base_buf_end(&p->after), "read"));
-    p->command.after_pkey = base_slice(p->after.data, end->pkey.len);
-    p->command.after_ckey = base_slice(p->after.data + end->pkey.len, end->ckey.len);
-    p->command.rows_before = end->partition_rows;
-    if (p->command.by_index)
-        p->command.limits.rows_max = NODEI_IPC_PAGE_ROWS;
-    return BASE_OK;
-}
-
 /* Receives the requested page, asking again if the owner has changed. From the second page on, it
  * prefetches the next one. */
 static int receive_page(struct node_pages *pages, struct base_slice *page, bool *more,
                         struct base_err *err)
 {
     struct owner_pages *p = owner_pages_of(pages);
-    struct base_buf *response = &p->responses[p->at ^= 1];
+    struct base_buf *response = &p->read.responses[p->at ^= 1];
     struct model_page_end end;
-    bool first = !p->command.after_pkey.len;
+    bool first = !p->read.command.after_pkey.len;
 
     if (p->is_grouped) {
-        submit_reads(p->session);
+        submit_reads(p->read.session);
         BASE_TRY(request_page(pages, err));
     }
 
@@ -674,23 +652,24 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
         pages->dead.tombstones += base_get_le64(page->data + page->len);
     }
 
-    rc = model_page_validate(*page, p->command.cmd.reversed,
-                             p->command.blocks != MODEL_PAGE_BLOCKS_NONE, &end);
-    if (rc == BASE_E_NOMEM)
-        return base_err_no_memory(err, "read");
-    if (rc != BASE_OK)
-        return base_err_set(err, rc,
-                            "malformed result page from the process that owns the data directory");
-
+    BASE_TRY(nodei_remote_read_validate(
+        &p->read, *page, "malformed result page from the process that owns the data directory",
+        &end, err));
     if (p->is_grouped)
-        nodei_group_note_result(&p->session->backend.read_group, p->command.cmd.table_id,
+        nodei_group_note_result(&p->read.session->backend.read_group, p->read.command.cmd.table_id,
                                 page->len <= SMALL_PAGE_BYTES);
     p->is_grouped = false;
 
-    *more = end.more;
-    if (end.more && !p->command.rank.count)
-        rc = advance_command(p, &end, err);
-    return rc == BASE_OK && end.more && !first ? request_page(pages, err) : rc;
+    if (!(*more = end.more))
+        return BASE_OK;
+
+    if (!p->read.command.rank.count) {
+        BASE_TRY(nodei_remote_read_advance(&p->read, &end, err));
+        p->read.command.rows_before = end.partition_rows;
+        if (p->read.command.by_index)
+            p->read.command.limits.rows_max = NODEI_IPC_PAGE_ROWS;
+    }
+    return first ? BASE_OK : request_page(pages, err);
 }
 
 /* Receives a page. Starts again without the rank limit if the result does not fit into one page
@@ -698,7 +677,7 @@ static int receive_page(struct node_pages *pages, struct base_slice *page, bool 
 static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
-    struct model_command *command = &owner_pages_of(pages)->command;
+    struct model_command *command = &owner_pages_of(pages)->read.command;
     const int rc = receive_page(pages, page, more, err);
     if (rc != BASE_OK || !command->rank.count || !*more)
         return rc;
@@ -714,63 +693,23 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
 static void close_pages(struct node_pages *pages)
 {
     struct owner_pages *p = owner_pages_of(pages);
-    submit_reads(p->session);
+    submit_reads(p->read.session);
     if (p->requested)
-        (void)nodei_call_end(&p->call, &p->responses[0], NULL);
+        (void)nodei_call_end(&p->call, &p->read.responses[0], NULL);
     p->requested = p->is_received = false;
-
-    /* A connection keeps many closed reads, which must not each retain the memory of a large
-     * row. */
-    for (size_t i = 0; i < BASE_COUNT(p->responses); i++)
-        if (p->responses[i].cap > 2 * NODEI_IPC_PAGE_BYTES)
-            base_buf_fini(&p->responses[i]);
+    nodei_remote_read_trim(&p->read, 2 * NODEI_IPC_PAGE_BYTES);
 }
 
-static void free_pages(struct node_pages *pages)
-{
-    struct owner_pages *p = owner_pages_of(pages);
-    BASE_ASSERT(!p->requested);
-    base_buf_fini(&p->request);
-    base_buf_fini(&p->responses[0]);
-    base_buf_fini(&p->responses[1]);
-    base_buf_fini(&p->after);
-    free(p->columns);
-    free(p);
-}
-
-static const struct node_pages_ops pages_ops = {request_page, take_page, close_pages, free_pages};
-
-static struct owner_pages *pages_new(struct node_session *session)
-{
-    struct owner_pages *p = calloc(1, sizeof *p);
-    if (!p)
-        return NULL;
-    node_pages_init(&p->pages, &pages_ops);
-    p->session = session;
-    struct base_buf *const bufs[] = {&p->request, &p->responses[0], &p->responses[1], &p->after};
-    for (size_t i = 0; i < BASE_COUNT(bufs); i++)
-        base_buf_init(bufs[i], SIZE_MAX / 2);
-    return p;
-}
-
-/* Asks the owner for only the values that the command needs, unless those are all. The
- * filters' columns are included, because this process applies the filters again. */
-static void project_command(struct owner_pages *p, const struct model_table *table)
-{
-    struct model_read *cmd = &p->command.cmd;
-    p->command.is_projected = cmd->omits_values && cmd->columns &&
-                              base_array_reserve((void **)&p->columns, &p->column_cap,
-                                                 cmd->column_count + cmd->filter_count + 1,
-                                                 sizeof *p->columns) == BASE_OK &&
-                              model_read_project(cmd, table, p->columns);
-}
+static const struct node_pages_ops pages_ops = {request_page, take_page, close_pages,
+                                                nodei_remote_read_free};
 
 /* Implements node_pages_open_fn. Sends the request for the first page of `cmd` to the owner. */
 static int open_pages(struct node_session *session, const struct model_table *table,
                       const struct model_read *cmd, int consistency, struct node_stream *stream,
                       struct base_err *err)
 {
-    struct owner_pages *p = stream->pages ? owner_pages_of(stream->pages) : pages_new(session);
+    struct owner_pages *p = stream->pages ? owner_pages_of(stream->pages)
+                                          : nodei_remote_read_new(session, &pages_ops, sizeof *p);
     /* The transaction's buffered writes are merged into the pages in this process, and can change
      * which rows match a filter or fall within a limit. The owner therefore applies the
      * statement's limits only if there are none, and the filters only if `no_index` is not set. */
@@ -779,9 +718,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (!p)
         return base_err_no_memory(err, "read");
 
-    stream->pages = &p->pages;
+    stream->pages = &p->read.pages;
     p->consistency = consistency;
-    p->command = (struct model_command){
+    p->read.command = (struct model_command){
         .cmd = *cmd,
         .limits = {.rows_max = !(filtered && cmd->no_index) && !has_buffered_writes &&
                                        cmd->row_limit < NODEI_IPC_PAGE_ROWS
@@ -797,11 +736,11 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     };
 
     if (cmd->rank && !cmd->no_index)
-        model_command_set_rank(&p->command, cmd->rank->count);
+        model_command_set_rank(&p->read.command, cmd->rank->count);
     /* A projected page must not be merged. node_pages_read() sets `no_index` if it will be. */
-    if (!(has_buffered_writes && cmd->no_index) && !stream->raw)
-        project_command(p, table);
-    p->command.blocks = model_command_choose_blocks(&p->command, table);
+    nodei_remote_read_project(&p->read, table,
+                              cmd->omits_values && !(has_buffered_writes && cmd->no_index) &&
+                                  !stream->raw);
 
     /* A request that moves the snapshot is answered before any other is sent. So is one to a node,
      * because the read needs a snapshot if that node has died. */
@@ -810,16 +749,16 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     if (p->uses_snapshot ? session->serial.txn_state->flags != 0
                          : !node_is_standalone(session->node) && !follows_in_group) {
         BASE_TRY(encode_request(p, err));
-        BASE_TRY(fetch_page(p, &p->responses[p->at ^ 1], &p->received, err));
+        BASE_TRY(fetch_page(p, &p->read.responses[p->at ^ 1], &p->received, err));
         p->is_received = true;
     }
 
     p->is_grouped = session->backend.read_group.is_open && !p->is_received;
     if (p->is_grouped)
-        nodei_group_add(&session->backend.read_group, &p->pages);
+        nodei_group_add(&session->backend.read_group, &p->read.pages);
     else
-        BASE_TRY(request_page(&p->pages, err));
-    node_pages_begin(&p->pages, cmd->reversed);
+        BASE_TRY(request_page(&p->read.pages, err));
+    node_pages_begin(&p->read.pages, cmd->reversed);
     return BASE_OK;
 }
 
