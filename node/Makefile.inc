@@ -45,8 +45,10 @@ libnode_la_SOURCES = \
 	node/checked/chunks.h \
 	node/checked/held_reads.c \
 	node/checked/held_reads.h \
+	node/checked/observations.c \
 	node/checked/read_record.c \
 	node/checked/read_record.h \
+	node/checked/read_record_private.h \
 	node/checked/read_validation.c \
 	node/checked/read_validation.h \
 	node/checked/row_digests.c \

@@ -21,7 +21,7 @@ static int open_recorded(struct node_read *read, struct base_err *err)
                                    read->trail, &read->recorder, err));
     read->stream.recorder = read->recorder;
 
-    /* A write statement outside BEGIN first waits for its rivals, which may yield the rows too. */
+    /* A write statement outside BEGIN first takes a promise, which may bring the rows along. */
     struct model_source *rows = NULL;
     struct base_buf page;
     if (read->recorder && read->cmd.pkey.len && nodei_must_hold(session, read->table))
@@ -99,7 +99,8 @@ static int write_rows(struct node_session *session, struct node_write_request *w
         return write_checked(session, write, &target, err);
     }
 
-    /* The record alone decides what the commit checks. This only applies its limits early. */
+    /* The record alone decides what the commit checks. A row that the statement has found is likely
+     * to be checked, so write_checked() applies the commit's limits to it now. */
     if (!(flags & NODE_WRITE_BLIND) && flags & NODE_WRITE_FOUND_ROW)
         return write_checked(session, write, NULL, err);
     return nodei_write(session, write, err);

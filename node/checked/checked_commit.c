@@ -2,14 +2,27 @@
  * has read anything, all its writes become one model_transaction. That reads each such partition
  * once, over the union of the observed ranges, and writes only if every observation still holds.
  *
+ * A commit passes through these steps, in the order of the file:
+ *  - Planning sorts the mutations by partition, and lists the observations of each. A commit without
+ *    any is sent as a plain write, unless it has reads of transactional tables or invariant 4 applies.
+ *  - For each chunk, run_transaction() plans the reads and starts a Paxos transaction. There is one
+ *    chunk, except in unlogged mode.
+ *  - Checking is that transaction's `decide`, which yields the mutations, CONFLICT or CONDITION.
+ *  - If the reads were too large, commit_chunk() tries again with narrower ones. After a conflict it
+ *    may repair the replicas, and after success it removes the outdated reads from the record.
+ *
+ * The session's thread does all of this but `decide`, which the backend may call on another thread,
+ * and more than once. The session's thread waits meanwhile, so struct commit needs no lock.
+ *
  * Invariants:
  *  1. The transaction has at most one mutation for each partition. Those that keep their timestamps
  *     come last.
  *  2. A mutation with a given timestamp causes no check.
  *  3. In unlogged mode each chunk is a transaction of its own. A chunk that has been committed must
  *     not be sent again, because nothing would check it, so any failure aborts the transaction.
- *  4. A chunk gets the time of its commit, which is later than that of the write that has caused it
- *     to be sent. That write therefore follows in a transaction too, or the chunk would hide it. */
+ *  4. A write that finds the buffer full sends it as a chunk first. A checked chunk gets the
+ *     timestamp of its commit, which is later than the one that this write already has. The write
+ *     therefore follows in a transaction too (nodei_txn.was_raised), or the chunk would hide it. */
 #include "base/consistency.h"
 #include "model/page/command.h"
 #include "model/row/transaction.h"
@@ -28,7 +41,7 @@
 struct span {
     struct model_range range; /* must be first, for model_compare_ranges() */
     struct nodei_observation *of;
-    struct span *next_active;
+    struct span *next_active; /* in the list of the spans that contain the current row */
 };
 
 /* A partition that the commit writes. */
@@ -50,8 +63,12 @@ struct commit {
     struct base_arena arena;
     struct written *all; /* sorted */
     size_t count;
-    bool only_checks;    /* nothing is to be written */
-    bool separates_rows; /* neighbouring rows are not read as one range */
+    bool only_checks; /* nothing is to be written */
+    /* The first LIMIT moves the commit to the second state, where it stays for all its chunks. */
+    enum {
+        READS_JOINED, /* neighbouring rows are read as one range, with what lies between them */
+        READS_EXACT,  /* only the observed ranges are read */
+    } reads;
     /* The chunk that is being committed: */
     struct written *begin, *end;
     struct base_buf mutations;
@@ -88,7 +105,8 @@ struct item {
     bool has_given_timestamp;
 };
 
-/* Adds the next mutation in sorted order to c->all. */
+/* Adds the next mutation in sorted order to c->all. *is_first is set while the observations of the
+ * whole partition have not been listed. */
 static int add_mutation(struct commit *c, const struct model_mutation *m, bool has_given_timestamp,
                         bool *is_first, struct base_err *err)
 {
@@ -177,7 +195,7 @@ static int plan_read(struct commit *c, struct written *w, struct base_err *err)
 
     for (size_t i = 0; i < count; i++) {
         const struct model_range range = w->spans[i].range;
-        const bool is_joined = w->spans[i].of->has_neighbours && !c->separates_rows;
+        const bool is_joined = w->spans[i].of->has_neighbours && c->reads == READS_JOINED;
         if (!n || !(is_joined || reaches(ranges[n - 1].hi, range.lo)))
             ranges[n++] = range;
         else if (ranges[n - 1].hi.len &&
@@ -217,6 +235,8 @@ static int digest_rows(const struct written *w, struct model_source *rows, struc
         if (item.kind != MODEL_ITEM_ROW)
             continue;
 
+        /* The spans that begin at or before the row become active, and those that end before it are
+         * dropped. The row counts for the observations of all that remain. */
         while (next < w->spans + w->span_count &&
                base_slice_compare(next->range.lo, item.ckey) <= 0) {
             next->next_active = active;
@@ -280,10 +300,12 @@ static int read_changed(struct commit *c, int consistency)
     return rc;
 }
 
-/* A replica that has missed a write could make every retry fail in the same way. If that is likely,
- * this repairs the replicas. */
+/* Repairs the replicas of the partition that has caused a conflict, if the transaction has read at a
+ * weak level or the node's previous conflict had the same digest. A replica that has missed a write
+ * could otherwise make every retry fail in the same way. */
 static void repair_if_stale(struct commit *c)
 {
+    BASE_ASSERT(c->changed >= c->begin && c->changed < c->end);
     const uint64_t digest = find_changed(c->changed->observations)->digest;
     const bool is_repeated = atomic_exchange(&c->session->node->conflict_digest, digest) == digest;
 
@@ -335,6 +357,7 @@ static int merge_mutations(struct commit *c, struct model_transaction *t, struct
     return base_err_explain(err, rc, "merge the writes");
 }
 
+/* Checks the partitions of the chunk, and writes them unless c->only_checks is set. */
 static int run_transaction(struct commit *c, struct base_err *err)
 {
     const size_t count = (size_t)(c->end - c->begin);
@@ -368,6 +391,7 @@ static int run_transaction(struct commit *c, struct base_err *err)
     return nodei_transact_validated(c->session, &t, err);
 }
 
+/* Commits the partitions from c->begin to c->end, with the retries that are safe. */
 static int commit_chunk(struct commit *c, struct base_err *err)
 {
     struct nodei_retries retries = {0};
@@ -378,9 +402,9 @@ static int commit_chunk(struct commit *c, struct base_err *err)
            nodei_await_retry(c->session, &retries))
         base_err_clear(err);
 
-    /* Tombstones or new rows may lie between two neighbours. */
-    if (rc == BASE_E_LIMIT && !c->separates_rows) {
-        c->separates_rows = true;
+    /* A joined range may be too large because of tombstones or new rows between two neighbours. */
+    if (rc == BASE_E_LIMIT && c->reads == READS_JOINED) {
+        c->reads = READS_EXACT;
         base_err_clear(err);
         rc = run_transaction(c, err);
     }
@@ -414,6 +438,7 @@ int nodei_commit_unchecked(struct node_session *session, const struct node_write
     return BASE_OK;
 }
 
+/* Commits c->all as a plain write, as one transaction, or in chunks. */
 static int commit_partitions(struct commit *c, struct base_err *err)
 {
     struct node_session *session = c->session;

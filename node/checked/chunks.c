@@ -3,7 +3,9 @@
  *
  * Invariants:
  *  1. A session has at most one unfinished chunk, and finishes it before it reads or commits.
- *  2. Until the thread is joined, the session touches only `is_cancelled` and `ended`. */
+ *  2. In the state CHUNK_IN_FLIGHT, the chunk's thread owns `sender`, `rc` and `err`, and only reads
+ *     `spec`. The session's thread touches none of them. The threads share `is_cancelled` and
+ *     `ended`, so no lock is needed. The other members belong to the session's thread. */
 #include "node/checked/chunks.h"
 
 #include <semaphore.h>
@@ -22,10 +24,14 @@
 #define STACK_BYTES ((size_t)1 << 20)
 
 struct nodei_chunk {
-    struct node_session *sender;
-    struct model_write spec; /* holds a reference to its bytes */
+    /* start_chunk() enters the second state, and join_thread() returns to the first. */
+    enum {
+        CHUNK_IDLE,      /* it has no thread; between calls, this means that it has failed */
+        CHUNK_IN_FLIGHT, /* its thread has been started and not yet joined */
+    } state;
+    struct node_session *sender; /* the internal session of the thread */
+    struct model_write spec;     /* holds a reference to its bytes */
     pthread_t thread;
-    bool has_thread;
     atomic_bool is_cancelled;
     sem_t ended; /* is posted once `rc` and `err` are set */
     int rc;
@@ -59,8 +65,9 @@ bool nodei_await_retry(struct node_session *session, struct nodei_retries *retri
     return false;
 }
 
-/* Sends an idempotent write until it succeeds, or fails for another reason than load. An error that
- * leaves the outcome open takes precedence over later ones. */
+/* Sends an idempotent write until it succeeds, or fails for another reason than load. Once an attempt
+ * has failed with anything but OVERLOADED, and so may have taken effect, later errors do not replace
+ * its own. */
 static int send_with_retries(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err)
 {
@@ -86,6 +93,7 @@ static bool is_cancelled(void *chunk)
     return atomic_load(&((struct nodei_chunk *)chunk)->is_cancelled);
 }
 
+/* Runs on the chunk's thread. */
 static void *run_chunk(void *arg)
 {
     struct nodei_chunk *c = arg;
@@ -114,12 +122,13 @@ static bool start_chunk(struct node_session *session, const struct model_write *
         c->sender->txn.open = c->sender->unlogged = true;
         c->sender->interrupted = is_cancelled;
         c->sender->interrupt_ctx = c;
-        c->has_thread = node_thread_start(&c->thread, "ringlet-chunk", STACK_BYTES, run_chunk, c,
-                                          NULL) == BASE_OK;
+        if (node_thread_start(&c->thread, "ringlet-chunk", STACK_BYTES, run_chunk, c, NULL) ==
+            BASE_OK)
+            c->state = CHUNK_IN_FLIGHT;
     }
 
     base_buf_fini(&bytes);
-    if (!c->has_thread)
+    if (c->state == CHUNK_IDLE)
         nodei_discard_chunk(session);
     return session->checked.chunk != NULL;
 }
@@ -131,12 +140,13 @@ int nodei_send_blind(struct node_session *session, const struct node_write_reque
     const struct nodei_txn *txn = &session->txn;
     BASE_ASSERT(!session->checked.chunk); /* invariant 1 */
 
-    /* The node dates a write to a transactional table again each time. */
+    /* Only the buffer of unlogged mode is repeated, and only if it is idempotent. Counters are not,
+     * and the node gives a write to a transactional table a new timestamp each time. */
     if (write->table || !node_session_is_batch_unlogged(session) || txn->counts ||
         txn->tally.transactional || txn->spill)
         return nodei_txn_send(session, write, err);
 
-    /* The backend of a data directory may change at any time. */
+    /* The backend of a data directory may change at any time, so its chunks get no thread. */
     if (write->may_overlap && (node->coordinator_only || node->foreign) &&
         start_chunk(session, write->spec))
         return BASE_OK;
@@ -146,6 +156,7 @@ int nodei_send_blind(struct node_session *session, const struct node_write_reque
 /* Waits until the chunk's thread has ended, and passes an interrupt on to it. */
 static void join_thread(struct node_session *session, struct nodei_chunk *c)
 {
+    BASE_ASSERT(c->state == CHUNK_IN_FLIGHT);
     for (struct timespec until; sem_trywait(&c->ended) != 0;) {
         if (!is_cancelled(c) && nodei_interrupted(session))
             atomic_store(&c->is_cancelled, true);
@@ -158,7 +169,7 @@ static void join_thread(struct node_session *session, struct nodei_chunk *c)
     }
 
     pthread_join(c->thread, NULL);
-    c->has_thread = false;
+    c->state = CHUNK_IDLE;
 }
 
 int nodei_finish_chunk(struct node_session *session, struct base_err *err)
@@ -167,7 +178,7 @@ int nodei_finish_chunk(struct node_session *session, struct base_err *err)
     if (BASE_LIKELY(!c))
         return BASE_OK;
 
-    if (c->has_thread) {
+    if (c->state == CHUNK_IN_FLIGHT) {
         join_thread(session, c);
     } else {
         base_err_clear(&c->err);
@@ -187,10 +198,12 @@ void nodei_discard_chunk(struct node_session *session)
 {
     struct nodei_chunk *c = session->checked.chunk;
     session->checked.chunk = NULL;
+
+    /* A forked child does not have the thread, which may have been changing the chunk. */
     if (!c || node_is_forked(session->node))
         return;
 
-    if (c->has_thread)
+    if (c->state == CHUNK_IN_FLIGHT)
         join_thread(session, c);
     node_session_internal_free(c->sender);
     base_shared_release(c->spec.bytes);

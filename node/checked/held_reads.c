@@ -1,10 +1,13 @@
 /* Reads that keep their Paxos promises (held_reads.h).
  *
- * The first read of a statement gets its rows with the promise if it names them, so the usual
- * statement takes two round trips. Any other read could be large or end early. It only takes the
- * promise, and is then a plain read. Each new promise renews the earlier ones. A backend may
- * start the first read of a group at once. The others take their promises in one request, before
- * any of them starts. */
+ * If the first read of a statement names its rows by their keys, the response to the promise brings
+ * them along, so the usual statement takes two round trips: the promise and the proposal. Any other
+ * read could be large or end early. It only takes the promise, and is then a plain read. Each request
+ * for a new promise also renews the earlier ones.
+ *
+ * The reads of an IN or a join are opened as a group. A backend may start the first of them at once,
+ * so that one takes its promise as usual. The others defer theirs, and nodei_hold_group() takes them
+ * in one request before any of these reads starts. */
 #include "node/checked/held_reads.h"
 
 #include "base/consistency.h"
@@ -17,15 +20,23 @@
 
 #define HELD_MAX 16 /* partitions; further ones are only checked at the commit */
 
+/* The promises of a statement. The struct exists from its first promise until the transaction
+ * ends, and only the session's thread touches it. */
 struct nodei_held {
-    uint64_t hold;
-    struct base_arena arena;
+    /* nodei_hold_partition() sets either state, and nodei_hold_group() returns to the first. */
+    enum {
+        HELD_REQUESTED, /* the promises of all `cmds` have been requested, perhaps in vain */
+        HELD_DEFERRED,  /* the open group has added reads whose promises have not been requested */
+    } state;
+    uint64_t hold;           /* model_transaction.hold; 0 while no promise is held */
+    struct base_arena arena; /* for the keys and slices of `cmds` */
     /* One read for each partition. Only the first may have slices. */
     struct model_read cmds[HELD_MAX];
     size_t count;
-    bool is_due;     /* the open group has added reads whose promises have not been requested */
     int consistency; /* of the latest read */
-    struct base_err failure; /* BUSY if the busy timeout has passed while a group was waiting */
+    /* BUSY if the busy timeout has passed in nodei_hold_group(), which cannot report it. The next
+     * request does. */
+    struct base_err failure;
 };
 
 bool nodei_must_hold(struct node_session *session, const struct model_table *table)
@@ -34,6 +45,7 @@ bool nodei_must_hold(struct node_session *session, const struct model_table *tab
            session->tracker->choose_tracking(session->tracker_ctx, table) == NODE_TRACK_LOCKED;
 }
 
+/* Returns the state, which it creates if necessary, or NULL if memory is exhausted. */
 static struct nodei_held *get_held(struct node_session *session)
 {
     if (!session->checked.held &&
@@ -52,10 +64,12 @@ int nodei_transact_held(struct node_session *session, struct model_transaction *
         base_err_clear(&held->failure);
         return BASE_E_BUSY;
     }
+
     spec->pauses &= held != NULL;
     spec->hold = held ? held->hold : 0;
 
-    /* Any wait makes a timeout before the proposal a definite BUSY. */
+    /* The added nanosecond makes the transaction one that waits even without a busy timeout. A
+     * timeout before its proposal is then a definite BUSY. */
     if (session->tracker)
         spec->wait_ns = session->tracker->get_busy_timeout_ns(session->tracker_ctx) + 1;
 
@@ -72,7 +86,7 @@ void nodei_release_held(struct node_session *session)
     if (!held)
         return;
 
-    /* After a failure, the promises expire by themselves. */
+    /* A transaction without partitions releases the promises. If it fails, they expire. */
     if (held->hold && !node_is_forked(node) && !nodei_has_node_left(session))
         (void)node->backend->transact(session, &(struct model_transaction){.hold = held->hold},
                                       NULL);
@@ -113,6 +127,7 @@ bool nodei_widen_to_held(const struct node_session *session, struct model_read *
 /* Adds a read of the partition of `cmd`, with a copy of its slices if `has_rows` is set. */
 static int add_read(struct nodei_held *held, const struct model_read *cmd, bool has_rows)
 {
+    BASE_ASSERT(held->count < HELD_MAX && (!has_rows || held->count == 0));
     struct model_read *read = &held->cmds[held->count];
     const size_t count = has_rows ? cmd->slices.count : 0;
     struct model_range *ranges = base_arena_alloc(&held->arena, (count + 1) * sizeof *ranges);
@@ -143,7 +158,8 @@ static int copy_rows(struct model_transaction *t, struct base_err *err)
     if (!t->ctx)
         return BASE_OK;
 
-    /* Without masked columns, the rows may not suffice for the reader. The page is then empty. */
+    /* If the node has removed masked columns, the rows may not suffice for the reader. The page then
+     * stays empty, and the caller makes a plain read. */
     base_buf_reset(t->ctx);
     if (t->reads->is_masked)
         return BASE_OK;
@@ -160,6 +176,7 @@ static int take_promises(struct node_session *session, struct base_buf *page, st
     struct model_transaction_partition partitions[HELD_MAX];
     struct model_schema *schema = node_schema(session->node);
     int rc = BASE_OK;
+    BASE_ASSERT(held->count > 0 && held->state == HELD_REQUESTED);
 
     for (size_t i = 0; i < held->count; i++) {
         const struct model_read *cmd = &held->cmds[i];
@@ -194,14 +211,15 @@ static int take_promises(struct node_session *session, struct base_buf *page, st
 void nodei_hold_group(struct node_session *session)
 {
     struct nodei_held *held = session->checked.held;
-    if (!held || !held->is_due)
+    if (!held || held->state != HELD_DEFERRED)
         return;
 
-    /* A backend may start the waiting reads before any other request. */
+    /* A backend may start the group's waiting reads before any other request, and so before their
+     * promises. They are therefore hidden from it meanwhile. */
     const struct nodei_read_group waiting = session->backend.read_group;
     struct base_err err = {0};
     session->backend.read_group.first = session->backend.read_group.last = NULL;
-    held->is_due = false;
+    held->state = HELD_REQUESTED;
     if (take_promises(session, NULL, &err) == BASE_E_BUSY)
         held->failure = err;
     session->backend.read_group = waiting;
@@ -216,6 +234,8 @@ int nodei_hold_partition(struct node_session *session, const struct model_table 
     if (held && (held->count == HELD_MAX || find_read(held, cmd)))
         return BASE_OK;
 
+    /* The promise brings the rows only if they are few, and need no merge with the transaction's
+     * own writes. */
     const bool is_small = model_command_names_rows(cmd) ||
                           (table->clustering_count == 0 && cmd->slices.count == 1 &&
                            !cmd->slices.ranges->lo.len && !cmd->slices.ranges->hi.len);
@@ -226,7 +246,8 @@ int nodei_hold_partition(struct node_session *session, const struct model_table 
         return base_err_no_memory(err, "read");
 
     held->consistency = consistency;
-    if ((held->is_due = is_grouped))
+    held->state = is_grouped ? HELD_DEFERRED : HELD_REQUESTED;
+    if (is_grouped)
         return BASE_OK;
 
     base_buf_init(page, SIZE_MAX / 2);

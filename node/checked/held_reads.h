@@ -1,8 +1,8 @@
 /* The reads of a write statement outside BEGIN in a cluster. SQLite cannot run such a statement
- * again, so it waits for its rivals before it reads: the read takes the Paxos promise of its
- * partition and keeps it for the commit (model_transaction.hold, docs/decisions/0107). The commit
- * is checked like any other, so a promise that has expired costs at most a conflict. All functions
- * run on the session's thread. */
+ * again, so it waits for other writers before it reads: the read takes the Paxos promise of its
+ * partition and keeps it for the commit, like a write lock (model_transaction.hold,
+ * docs/decisions/0107). The commit is checked like any other, so a promise that has expired costs at
+ * most a conflict. All functions run on the session's thread. */
 #ifndef NODE_CHECKED_HELD_READS_H
 #define NODE_CHECKED_HELD_READS_H
 
@@ -33,7 +33,7 @@ void nodei_hold_group(struct node_session *session);
  * if it has done so. */
 bool nodei_widen_to_held(const struct node_session *session, struct model_read *cmd);
 /* Like nodei_transact_now(), for a read or the commit of an SQL transaction. `spec` takes over the
- * session's promises, and waits for rivals under the busy timeout. */
+ * session's promises, and waits for other writers under the busy timeout. */
 BASE_MUST int nodei_transact_held(struct node_session *session, struct model_transaction *spec,
                                   struct base_err *err);
 /* Releases the promises that no commit has taken over. */

@@ -1,125 +1,31 @@
-/* The record of a transaction's reads from a cluster (read_record.h).
+/* Builds the record of a transaction's reads from a cluster (read_record.h), which is the read set
+ * of optimistic concurrency control. observations.c has the commit's use of it.
  *
  * A recorder sits between the pages of a read and their merge with the transaction's own writes, so
  * it sees exactly the committed rows that the reader has consumed. It keeps a digest of each. For a
- * read of one partition it also keeps the range that was passed and the sum of its digests, which
- * covers absent rows too.
+ * read of one partition it also keeps the range of clustering keys that the reader has passed and
+ * the sum of the digests in it, so that the commit also notices a row that has appeared since.
  *
  * An application may write in a loop over a SELECT that it began before the transaction. Each
- * cursor therefore has a trail, which takes what is read outside the transaction and lasts as long
- * as the cursor. Most SELECTs are followed by no write, so a trail only copies the latest pages
- * until the session first writes its table.
+ * cursor therefore has a trail: a small record of its own, which receives the rows that are read
+ * outside the transaction and lasts as long as the cursor. Most SELECTs are followed by no write, so
+ * a trail only copies the latest pages, and computes digests once the session writes its table.
  *
- * Invariants:
- *  1. A row of a materialized view is recorded under the key of its base row.
- *  2. Once the session has committed a write, the record has no digest of the rows written and no
- *     range of their partitions, other than from later reads.
- *  3. The sets of columns outlive all digests, recorders and trails.
- *  4. An unconfirmed row borrows from the source. It is recorded before the source moves on, and
- *     before a commit uses or changes the record. */
-#include "node/checked/read_record.h"
-#include "model/schema/schema.h"
+ * read_record_private.h has the structures, their states and the invariants. */
+#include "node/checked/read_record_private.h"
 
-#include "base/checksum.h"
 #include "base/consistency.h"
-#include "base/container/hash_table.h"
 #include "model/page/page.h"
 #include "model/row/rank.h"
-#include "model/type/key.h"
+#include "model/schema/schema.h"
 #include "model/view/view.h"
-#include "node/checked/row_digests.h"
 #include "node/session/read.h"
 #include "node/session/reuse.h"
-#include "node/session/session.h"
 #include "node/session/sql_writes.h"
 
-#define RANGES_BYTES_MAX ((size_t)32 << 20)
-/* The commit reads two rows with one range if their positions differ by no more than this. */
-#define NEIGHBOUR_DISTANCE 2
 #define TRAIL_BYTES ((size_t)2 << 20) /* a trail has at least this much of the latest pages */
 
-/* The clustering key of the row in a table without clustering columns. CQL deletes that row by
- * deleting its partition. */
-static const struct base_slice only_row_key = {(const uint8_t[]){MODEL_KEY_AT}, 1};
-
-/* What a digest covers. The struct is compared bytewise from `has_times` on. */
-struct nodei_columns {
-    struct nodei_columns *next;
-    size_t count;
-    bool has_times, is_view;
-    /* The regular column of the base table that is in the view's key, or 0. A view has only the
-     * timestamp of its cell. */
-    uint32_t moving_id;
-    /* `count` entries, by column ID. Later columns are all covered, because a write that replaces
-     * the row could erase them unseen. */
-    bool is_wanted[];
-};
-
-/* The columns of a row that is assumed to be absent without having been read. */
-static const struct nodei_columns unread_columns;
-
-struct range {
-    struct base_hash_entry by_partition, by_content;
-    struct nodei_observation observation;
-};
-
-/* What is needed to record the rows of a read. */
-struct reading {
-    struct base_uuid table_id;
-    const struct nodei_columns *columns;
-    int64_t now_s;
-    bool is_reversed;
-};
-
-struct node_trail {
-    LIST_ENTRY(node_trail) link;
-    struct base_uuid table_id; /* of the base table */
-    struct base_buf pages[2];  /* older and newer pages, each after its struct reading */
-    struct nodei_row_digests rows;
-    uint64_t version;       /* counts how often the older pages were dropped */
-    bool is_followed;       /* rows go to `rows`, and pages are no longer kept */
-    bool is_released;       /* the cursor is closed */
-    bool is_in_transaction; /* it is kept until the transaction ends */
-};
-
-struct nodei_recorder {
-    struct model_source source, *stored;
-    LIST_ENTRY(nodei_recorder) link;
-    struct nodei_record *record;
-    struct reading reading;
-    struct model_schema *schema;            /* NULL unless `table` is a view */
-    const struct model_table *table, *base; /* `base` is NULL unless `table` is a view */
-    struct node_trail *trail;               /* may be NULL */
-    bool is_in_transaction;                 /* the rows belong to the record, not to the trail */
-    struct base_slice pkey;                 /* of the current partition */
-    uint64_t partition;                     /* its hash */
-    const struct model_read *range_cmd;     /* the command if its range is recorded, or NULL */
-    bool may_read_ahead;                    /* so the trail must keep even a huge page */
-    bool has_begun, has_ended;              /* the range */
-    uint64_t sum;
-    uint64_t position, step; /* of the last row, and what each row adds to it */
-    /* The last row of a scan, while the reader may still reject it. Otherwise `ckey` is empty. */
-    struct base_slice unconfirmed_ckey, unconfirmed_row;
-    struct base_buf last_ckey;
-    struct base_arena scratch;
-};
-
-struct nodei_record {
-    struct nodei_columns *column_sets;
-    LIST_HEAD(, node_trail) trails;
-    LIST_HEAD(, nodei_recorder) recorders;
-    /* The members from here on belong to the transaction. */
-    struct base_arena arena;
-    size_t size_bytes;
-    struct base_hash_table ranges;   /* of struct range; a table that was read has an empty one */
-    struct base_hash_table contents; /* the same ranges, to find duplicates */
-    struct nodei_row_digests rows;
-    uint64_t read_count;
-    size_t row_len_max; /* of the rows that were read, in bytes */
-    bool has_weak_read;
-    /* Why a read could not be recorded. Only a write to a table that was read fails for it. */
-    struct base_err failure;
-};
+const struct nodei_columns nodei_unread_columns;
 
 /* Digests. */
 
@@ -168,12 +74,8 @@ uint64_t nodei_digest_row(const struct nodei_columns *columns, int64_t now_s,
     return is_live ? mix(digest, ckey) & ~UINT64_C(1) : 0;
 }
 
-static uint64_t hash_row(uint64_t partition, struct base_slice ckey)
-{
-    return mix(partition, ckey) | 1;
-}
-
-/* Returns the set of the columns that `cmd` reads, or NULL if memory is exhausted. */
+/* Returns the set of the columns that `cmd` reads or filters by, or NULL if memory is exhausted.
+ * The record owns it, and returns the same address for equal sets. */
 static const struct nodei_columns *find_columns(const struct nodei_recorder *r,
                                                 const struct model_read *cmd)
 {
@@ -241,14 +143,14 @@ static bool add_range(struct nodei_record *record, uint64_t partition, uint64_t 
     return true;
 }
 
-/* Sets *out to the part of the command's slices that the read has passed. Returns false if memory
- * is exhausted. */
+/* Sets *out to the part of the command's slices that the read has passed, which ends at its last
+ * row unless the read is complete. Returns false if memory is exhausted. */
 static bool find_passed_slices(struct nodei_recorder *r, struct model_slices *out)
 {
     const struct model_slices all = r->range_cmd->slices;
     const struct base_slice last = base_buf_view(&r->last_ckey);
-    *out = r->has_ended ? all : (struct model_slices){0};
-    if (r->has_ended || !last.len)
+    *out = r->progress == RANGE_COMPLETE ? all : (struct model_slices){0};
+    if (r->progress == RANGE_COMPLETE || !last.len)
         return true;
 
     struct model_range *passed = base_arena_alloc(&r->scratch, all.count * sizeof *passed);
@@ -265,15 +167,18 @@ static bool find_passed_slices(struct nodei_recorder *r, struct model_slices *ou
     return passed != NULL;
 }
 
-/* Records the range that the read has passed so far. If there is no room for it, the partition gets
- * a digest without columns instead. */
+/* Records the range that the read has passed so far, unless the record has an equal one. If the
+ * ranges have reached RANGES_BYTES_MAX, it adds an overflow marker instead: a digest under the hash
+ * of the partition, which makes a commit that writes the partition fail with LIMIT. */
 static void record_range(struct nodei_recorder *r)
 {
     struct nodei_record *record = r->record;
     struct nodei_observation seen = {
         .has_static_row = true, .columns = r->reading.columns, .digest = r->sum | 1};
-    if (!r->range_cmd || !r->has_begun)
+    if (!r->range_cmd || r->progress == RANGE_UNREAD)
         return;
+
+    BASE_ASSERT(r->is_in_transaction); /* a trail has no ranges */
     bool is_recorded = find_passed_slices(r, &seen.slices);
 
     uint64_t content = mix_times(r->partition, (intptr_t)seen.columns, (int64_t)r->sum, 0);
@@ -296,9 +201,12 @@ static struct nodei_row_digests *get_destination(const struct nodei_recorder *r)
 {
     if (r->is_in_transaction)
         return base_err_code(&r->record->failure) ? NULL : &r->record->rows;
-    return r->trail && r->trail->is_followed ? &r->trail->rows : NULL;
+    return r->trail && r->trail->content == TRAIL_DIGESTS ? &r->trail->rows : NULL;
 }
 
+/* Adds the digest of a row to the recorder's destination, if it has one. `ckey` is empty for the
+ * static row, whose absence is recorded too. Only a trail's failure is returned; that of the
+ * transaction is left in its record for the commit. */
 static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct base_slice row,
                       struct base_err *err)
 {
@@ -318,7 +226,7 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
     }
 
     const uint64_t digest = nodei_digest_row(r->reading.columns, r->reading.now_s, ckey, row);
-    const struct nodei_row_digest entry = {hash_row(partition, ckey), digest | 1,
+    const struct nodei_row_digest entry = {nodei_hash_row(partition, ckey), digest | 1,
                                            r->reading.columns, r->position};
     r->sum += digest;
     if (row.len > r->record->row_len_max)
@@ -334,8 +242,7 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
     return BASE_OK;
 }
 
-/* Records the unconfirmed row, if there is one (invariant 4). */
-static void confirm_row(struct nodei_recorder *r)
+void nodei_confirm_row(struct nodei_recorder *r)
 {
     if (r->unconfirmed_ckey.len && r->is_in_transaction)
         (void)record_row(r, r->unconfirmed_ckey, r->unconfirmed_row, &r->record->failure);
@@ -352,10 +259,10 @@ static int pass_partition(struct model_source *source, struct model_partition *o
                           struct base_err *err)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
-    confirm_row(r);
+    nodei_confirm_row(r);
     BASE_TRY(r->stored->ops->partition(r->stored, out, err));
-    r->has_ended |= !r->has_begun && !out->pkey.len;
-    r->has_begun = true;
+    if (r->progress == RANGE_UNREAD)
+        r->progress = out->pkey.len ? RANGE_PARTIAL : RANGE_COMPLETE;
     if (!out->pkey.len)
         return BASE_OK;
 
@@ -368,12 +275,14 @@ static int pass_partition(struct model_source *source, struct model_partition *o
 static int pass_item(struct model_source *source, struct model_item *out, struct base_err *err)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
-    confirm_row(r);
+    nodei_confirm_row(r);
     BASE_TRY(r->stored->ops->next(r->stored, out, err));
-    r->has_ended |= out->kind == MODEL_ITEM_END;
+    if (out->kind == MODEL_ITEM_END)
+        r->progress = RANGE_COMPLETE;
     if (out->kind != MODEL_ITEM_ROW)
         return BASE_OK;
 
+    /* The reader of a scan may reject the row, and the transaction then does not depend on it. */
     r->position += r->step;
     if (r->is_in_transaction && !r->range_cmd) {
         r->unconfirmed_ckey = out->ckey;
@@ -387,7 +296,8 @@ static int pass_item(struct model_source *source, struct model_item *out, struct
     return record_row(r, out->ckey, out->row, err);
 }
 
-/* Refuses batches while rows are recorded, because a digest needs the encoded row. */
+/* Returns an empty batch while rows are recorded, because a digest needs the encoded row. The
+ * reader then takes the rows one by one. */
 static int pass_batch(struct model_source *source, const struct model_batch_limits *limits,
                       struct model_batch *out, struct base_err *err)
 {
@@ -396,7 +306,8 @@ static int pass_batch(struct model_source *source, const struct model_batch_limi
     return get_destination(r) ? BASE_OK : r->stored->ops->batch(r->stored, limits, out, err);
 }
 
-/* Refuses likewise. The trail has the pages of the rows that are read ahead. */
+/* Gathers nothing while rows are recorded, for the same reason. Otherwise the rows bypass the
+ * recorder, and a trail can still find them in its pages. */
 static int pass_gather(struct model_source *source, struct model_entries *list,
                        struct base_err *err)
 {
@@ -409,7 +320,7 @@ static int pass_gather(struct model_source *source, struct model_entries *list,
 static void close_source(struct model_source *source)
 {
     struct nodei_recorder *r = BASE_CONTAINER(source, struct nodei_recorder, source);
-    confirm_row(r);
+    nodei_confirm_row(r);
     record_range(r);
     r->range_cmd = NULL;
     r->stored->ops->close(r->stored);
@@ -451,6 +362,8 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
         r->schema = node_schema(session->node);
         r->base = model_schema_table_by_id(r->schema, table->view->table_id);
     }
+
+    /* Rows of different reads are never neighbours, nor are any others until `step` is lowered. */
     r->position = ++r->record->read_count << 40;
     r->step = NEIGHBOUR_DISTANCE + 1;
     base_buf_init(&r->last_ckey, SIZE_MAX / 2);
@@ -482,6 +395,8 @@ static bool add_table(struct nodei_record *record, struct base_uuid table_id)
 static bool join_transaction(struct nodei_recorder *r, struct model_read *cmd, int consistency)
 {
     struct nodei_record *record = r->record;
+    BASE_ASSERT(!r->is_in_transaction && r->progress == RANGE_UNREAD);
+
     r->is_in_transaction = true;
     record->has_weak_read |= consistency == BASE_CL_ONE || consistency == BASE_CL_LOCAL_ONE;
     cmd->takes_batches = false;
@@ -519,6 +434,7 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     if (!r || !r->reading.columns || (may_write && !join_transaction(r, cmd, consistency)))
         return base_err_no_memory(err, "read");
 
+    /* Such a read skips no live row, so the rows that it returns one after another are adjacent. */
     if (cmd->slices.count == 1 && (!cmd->filter_count || cmd->no_index) && !cmd->row_keys.len &&
         !cmd->rank && !table->view)
         r->step = 1;
@@ -532,26 +448,28 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
         LIST_INSERT_HEAD(&r->record->trails, *trail, link);
     }
     r->trail = trail ? *trail : NULL;
+    BASE_ASSERT(!r->trail || r->trail->lifetime == TRAIL_OPEN);
     r->may_read_ahead = cmd->takes_batches && !cmd->pkey.len;
     return BASE_OK;
 }
 
+/* Fails if the transaction has already assumed that the row is absent, and so has inserted it. */
 static int refuse_assumed(void *ctx, struct nodei_row_digest *entry)
 {
-    return entry->columns == &unread_columns ? nodei_report_existing_row(ctx) : BASE_OK;
+    return entry->columns == &nodei_unread_columns ? nodei_report_existing_row(ctx) : BASE_OK;
 }
 
 int nodei_assume_absent(struct node_session *session, struct base_uuid table_id,
                         struct base_slice pkey, struct base_slice ckey, struct base_err *err)
 {
     struct nodei_record *record = get_record(session);
-    const uint64_t key = hash_row(nodei_hash_partition(table_id, pkey), ckey);
+    const uint64_t key = nodei_hash_row(nodei_hash_partition(table_id, pkey), ckey);
     if (!record || !add_table(record, table_id))
         return base_err_no_memory(err, "insert");
 
     BASE_TRY(nodei_digests_visit(&record->rows, key, refuse_assumed, err, err));
-    return nodei_digests_add(&record->rows, (struct nodei_row_digest){key, 1, &unread_columns, 0},
-                             err);
+    return nodei_digests_add(&record->rows,
+                             (struct nodei_row_digest){key, 1, &nodei_unread_columns, 0}, err);
 }
 
 /* Trails. */
@@ -568,6 +486,7 @@ int nodei_recorder_add_page(struct nodei_recorder *r, struct base_slice page, bo
         (page.len > 2 * TRAIL_BYTES && !r->may_read_ahead && !is_long))
         return BASE_OK;
 
+    /* When the newer buffer is full, the older one is emptied and takes its place. */
     struct base_buf *pages = r->trail->pages;
     if (pages[1].len >= TRAIL_BYTES) {
         const struct base_buf older = pages[0];
@@ -611,6 +530,7 @@ static int replay_page(struct node_session *session, struct node_trail *trail,
     return rc;
 }
 
+/* Moves a trail from TRAIL_PAGES to TRAIL_DIGESTS. After a failure, the next write tries again. */
 static int follow_trail(struct node_session *session, struct node_trail *trail,
                         struct base_err *err)
 {
@@ -619,7 +539,7 @@ static int follow_trail(struct node_session *session, struct node_trail *trail,
     struct reading reading;
     int rc = BASE_OK;
 
-    trail->is_followed = true;
+    trail->content = TRAIL_DIGESTS; /* so that the replayed rows have a destination */
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(trail->pages); i++) {
         struct base_reader in = base_reader(base_buf_view(&trail->pages[i]));
         while (rc == BASE_OK && base_get_raw(&in, sizeof reading, &head) &&
@@ -629,7 +549,7 @@ static int follow_trail(struct node_session *session, struct node_trail *trail,
             rc = table ? replay_page(session, trail, table, reading, page, err) : BASE_OK;
         }
     }
-    trail->is_followed = rc == BASE_OK;
+    trail->content = rc == BASE_OK ? TRAIL_DIGESTS : TRAIL_PAGES;
 
     model_schema_release(schema);
     return rc;
@@ -643,18 +563,18 @@ int nodei_follow_trails(struct node_session *session, struct base_uuid table_id,
 
     struct node_trail *trail;
     LIST_FOREACH (trail, &session->checked.record->trails, link)
-        if (!trail->is_followed && base_uuid_equal(trail->table_id, table_id))
+        if (trail->content == TRAIL_PAGES && base_uuid_equal(trail->table_id, table_id))
             BASE_TRY(follow_trail(session, trail, err));
     return BASE_OK;
 }
 
-/* Frees the trails that are released, and the whole record if nothing needs it. */
+/* Frees the trails in the state TRAIL_UNUSED, and the whole record if nothing needs it. */
 static void free_unused(struct node_session *session)
 {
     struct nodei_record *record = session->checked.record;
     for (struct node_trail *trail = LIST_FIRST(&record->trails), *next; trail; trail = next) {
         next = LIST_NEXT(trail, link);
-        if (!trail->is_released || trail->is_in_transaction)
+        if (trail->lifetime != TRAIL_UNUSED)
             continue;
         LIST_REMOVE(trail, link);
         base_buf_fini(&trail->pages[0]);
@@ -677,12 +597,13 @@ void node_trail_release(struct node_session *session, struct node_trail *trail)
         return;
 
     /* A query that began before the transaction and ends inside it has read for it. */
-    if (trail->pages[1].len || trail->rows.count)
-        trail->is_in_transaction =
-            session->txn.open ||
-            session->tracker->choose_tracking(session->tracker_ctx, NULL) == NODE_TRACK_RECORDED;
+    BASE_ASSERT(trail->lifetime == TRAIL_OPEN);
+    const bool is_needed =
+        (trail->pages[1].len || trail->rows.count) &&
+        (session->txn.open ||
+         session->tracker->choose_tracking(session->tracker_ctx, NULL) == NODE_TRACK_RECORDED);
 
-    trail->is_released = true;
+    trail->lifetime = is_needed ? TRAIL_RETAINED : TRAIL_UNUSED;
     free_unused(session);
 }
 
@@ -702,10 +623,12 @@ void nodei_adopt_reads(struct node_session *session, struct node_session *helper
         return;
     }
 
+    /* The digests become a trail without a cursor, and their sets of columns move with them. */
     if (from->row_len_max > record->row_len_max)
         record->row_len_max = from->row_len_max;
     trail->rows = from->rows;
-    trail->is_followed = trail->is_in_transaction = trail->is_released = true;
+    trail->content = TRAIL_DIGESTS;
+    trail->lifetime = TRAIL_RETAINED;
     LIST_INSERT_HEAD(&record->trails, trail, link);
     from->rows = (struct nodei_row_digests){0};
 
@@ -715,225 +638,14 @@ void nodei_adopt_reads(struct node_session *session, struct node_session *helper
     }
 }
 
-/* The commit's view of the record. */
-
-bool nodei_has_recorded(const struct node_session *session, struct base_uuid table_id,
-                        struct base_slice pkey)
-{
-    return session->checked.record &&
-           base_hash_find(&session->checked.record->ranges, nodei_hash_partition(table_id, pkey));
-}
-
-bool nodei_has_weak_read(const struct node_session *session)
-{
-    return session->checked.record->has_weak_read;
-}
-
-size_t nodei_get_longest_row_read(const struct node_session *session)
-{
-    return session->checked.record ? session->checked.record->row_len_max : 0;
-}
+/* The commit, and the end of the transaction. */
 
 void nodei_complete_record(struct node_session *session)
 {
     struct nodei_recorder *r;
     LIST_FOREACH (r, &session->checked.record->recorders, link) {
-        confirm_row(r);
+        nodei_confirm_row(r);
         record_range(r);
-    }
-}
-
-static int prepend(struct nodei_observation observation, struct base_arena *arena,
-                   struct nodei_observation **list, struct base_err *err)
-{
-    struct nodei_observation *copy = base_arena_alloc(arena, sizeof *copy);
-    if (!copy)
-        return base_err_no_memory(err, NULL);
-    *copy = observation;
-    copy->next = *list;
-    *list = copy;
-    return BASE_OK;
-}
-
-/* Calls `visit` for each digest with `key` in the record and its trails. */
-static int visit_digests(struct nodei_record *record, uint64_t key,
-                         int (*visit)(void *ctx, struct nodei_row_digest *entry), void *ctx,
-                         struct base_err *err)
-{
-    struct node_trail *trail;
-    LIST_FOREACH (trail, &record->trails, link)
-        BASE_TRY(nodei_digests_visit(&trail->rows, key, visit, ctx, err));
-    return nodei_digests_visit(&record->rows, key, visit, ctx, err);
-}
-
-/* Collects the digests of the rows of one mutation into observations. */
-struct listing {
-    struct nodei_record *record;
-    uint64_t partition;
-    struct base_arena *arena;
-    struct nodei_observation **list;
-    struct base_slice ckey; /* of the current row; empty for the static row */
-    /* The unused ranges of the first observation of `list`, which has room for `capacity`. */
-    struct model_range *next, *end;
-    size_t capacity;
-    uint64_t position; /* of the previous digest */
-    struct base_err *err;
-};
-
-/* Adds the digest of the current row to the first observation, if that is of the same kind and
- * has room. Otherwise it begins another. */
-static int list_digest(void *ctx, struct nodei_row_digest *entry)
-{
-    struct listing *l = ctx;
-    const bool has_neighbour =
-        entry->position - l->position + NEIGHBOUR_DISTANCE <= 2 * NEIGHBOUR_DISTANCE &&
-        entry->position != l->position && l->position;
-    const bool is_same = l->next && (*l->list)->columns == entry->columns &&
-                         (*l->list)->has_neighbours == has_neighbour;
-    l->position = entry->position;
-
-    if (!is_same || l->next == l->end || !l->ckey.len) {
-        l->capacity = is_same ? 2 * l->capacity : 1;
-        if (!(l->next = base_arena_alloc(l->arena, l->capacity * sizeof *l->next)))
-            return base_err_no_memory(l->err, NULL);
-        l->end = l->next + l->capacity;
-        BASE_TRY(prepend((struct nodei_observation){.slices = {l->next, 0},
-                                                    .has_static_row = !l->ckey.len,
-                                                    .is_assumed = entry->columns == &unread_columns,
-                                                    .has_neighbours = has_neighbour,
-                                                    .columns = entry->columns,
-                                                    .digest = 1},
-                         l->arena, l->list, l->err));
-    }
-
-    (*l->list)->digest += entry->digest - 1;
-    if (l->ckey.len) {
-        *l->next++ = (struct model_range){l->ckey, l->ckey};
-        (*l->list)->slices.count++;
-    }
-    return BASE_OK;
-}
-
-static int list_row(struct listing *l, struct base_slice ckey)
-{
-    l->ckey = ckey;
-    return visit_digests(l->record, hash_row(l->partition, ckey), list_digest, l, l->err);
-}
-
-/* Fails for the digest that stands for the ranges of a partition that did not fit. */
-static int refuse_overflow(void *ctx, struct nodei_row_digest *entry)
-{
-    (void)entry;
-    return base_err_set(ctx, BASE_E_LIMIT,
-                        "the transaction has made too many lookups to check them all; nothing was "
-                        "written: read the other rows before BEGIN, or SELECT "
-                        "ringlet_batch('unlogged'), which checks only the rows that it writes");
-}
-
-int nodei_list_observations(struct node_session *session, const struct model_mutation *m,
-                            bool is_first, struct base_arena *arena,
-                            struct nodei_observation **list, struct base_err *err)
-{
-    struct nodei_record *record = session->checked.record;
-    const uint64_t partition = nodei_hash_partition(m->table_id, m->pkey);
-    struct listing listing = {record, partition, arena, list, .err = err};
-    struct base_reader rows = m->rows;
-    struct base_slice ckey, row;
-
-    const int failure = base_err_code(&record->failure);
-    if (failure && nodei_has_recorded(session, m->table_id, (struct base_slice){0}))
-        return base_err_set(err, failure, "cannot check what the transaction has read: %s",
-                            base_err_text(&record->failure));
-
-    for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &row); i++)
-        BASE_TRY(list_row(&listing, ckey));
-    if (!model_deletion_is_none(m->deletion))
-        BASE_TRY(list_row(&listing, only_row_key));
-    if (!is_first)
-        return BASE_OK;
-
-    BASE_TRY(list_row(&listing, (struct base_slice){0}));
-    BASE_HASH_FOREACH_MATCH (struct range, range, &record->ranges, partition, by_partition)
-        BASE_TRY(prepend(range->observation, arena, list, err));
-
-    /* Unlogged mode promises only to check the rows that it writes. */
-    if (record->size_bytes < RANGES_BYTES_MAX || node_session_is_batch_unlogged(session))
-        return BASE_OK;
-    return nodei_digests_visit(&record->rows, partition | 1, refuse_overflow, err, err);
-}
-
-int nodei_project_observed(const struct nodei_observation *list, const struct model_table *table,
-                           struct base_arena *arena, struct model_read *cmd)
-{
-    uint32_t *ids = base_arena_alloc(arena, table->next_column_id * sizeof *ids);
-    size_t count = 0;
-    bool omits_values = false;
-    if (!ids)
-        return BASE_E_NOMEM;
-
-    for (uint32_t id = 0; id < table->next_column_id; id++) {
-        const struct model_column *column = model_table_column_by_id(table, id);
-        if (!column ||
-            column < table->columns + table->partition_key_count + table->clustering_count)
-            continue;
-
-        const struct nodei_observation *o = list;
-        while (o && o->columns && !(id < o->columns->count && o->columns->is_wanted[id]))
-            o = o->next;
-        if (o)
-            ids[count++] = id;
-        omits_values |= !o;
-    }
-
-    cmd->omits_values = omits_values;
-    cmd->columns = omits_values ? ids : NULL;
-    cmd->column_count = omits_values ? count : 0;
-    return BASE_OK;
-}
-
-static int remove_digest(void *ctx, struct nodei_row_digest *entry)
-{
-    (void)ctx;
-    entry->digest = 0;
-    return BASE_OK;
-}
-
-/* A digest that an I/O error leaves behind can only cause a conflict. */
-static void forget_row(struct nodei_record *record, uint64_t key)
-{
-    (void)!visit_digests(record, key, remove_digest, NULL, NULL);
-}
-
-void nodei_forget_written(struct node_session *session, struct base_slice mutations)
-{
-    struct nodei_record *record = session->checked.record;
-    struct base_reader in = base_reader(mutations);
-    struct base_slice ckey, row;
-    struct model_mutation m;
-    struct nodei_recorder *r;
-
-    if (!record)
-        return;
-    LIST_FOREACH (r, &record->recorders, link)
-        confirm_row(r);
-
-    while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
-        const uint64_t partition = nodei_hash_partition(m.table_id, m.pkey);
-        for (uint64_t i = 0; i < m.row_count && model_mutation_next_row(&m.rows, &ckey, &row); i++)
-            forget_row(record, hash_row(partition, ckey));
-        if (!model_deletion_is_none(m.deletion))
-            forget_row(record, hash_row(partition, only_row_key));
-        if (m.static_row.len || !model_deletion_is_none(m.deletion))
-            forget_row(record, hash_row(partition, (struct base_slice){0}));
-
-        for (struct base_hash_entry *at; (at = base_hash_find(&record->ranges, partition));) {
-            base_hash_remove(&record->ranges, at);
-            base_hash_remove(&record->contents,
-                             &BASE_CONTAINER(at, struct range, by_partition)->by_content);
-        }
-        LIST_FOREACH (r, &record->recorders, link)
-            if (r->stored && r->partition == partition)
-                r->range_cmd = NULL;
     }
 }
 
@@ -950,7 +662,7 @@ void nodei_discard_record(struct node_session *session)
         r->range_cmd = NULL;
     }
     LIST_FOREACH (trail, &record->trails, link)
-        trail->is_in_transaction = false;
+        trail->lifetime = trail->lifetime == TRAIL_OPEN ? TRAIL_OPEN : TRAIL_UNUSED;
 
     base_hash_fini(&record->ranges);
     base_hash_fini(&record->contents);

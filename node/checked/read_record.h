@@ -1,6 +1,6 @@
 /* The record of what a transaction has read from a cluster, which its commit checks in the
- * partitions that it writes (docs/decisions/0104, Rule 2). All functions run on the session's
- * thread, except that nodei_digest_row() is pure. */
+ * partitions that it writes (docs/decisions/0104, Rule 2). README.md defines its terms. All
+ * functions run on the session's thread, except that nodei_digest_row() is pure. */
 #ifndef NODE_CHECKED_READ_RECORD_H
 #define NODE_CHECKED_READ_RECORD_H
 
@@ -22,10 +22,12 @@ struct nodei_observation {
     struct model_slices slices;
     bool has_static_row; /* the static row counts too */
     bool is_assumed;     /* the rows were not read; see nodei_assume_absent() */
-    bool has_neighbours; /* the read found each row next to an earlier one that is written too */
+    /* The read found each row close to an earlier one that is written too, so the commit can read
+     * them and the rows between them as one range. */
+    bool has_neighbours;
     const struct nodei_columns *columns; /* NULL for all */
     uint64_t digest; /* the sum of nodei_digest_row() over the rows, with the lowest bit set */
-    uint64_t found;  /* for use by the commit */
+    uint64_t found;  /* the same sum over the present rows, which the commit computes */
 };
 
 /* Returns the digest of the existence, the expiry and the `columns` of an encoded row at `now_s`,
@@ -49,8 +51,10 @@ struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
                                          struct model_source *stored);
 /* Implements node_read_reject_row(). */
 void nodei_recorder_reject(struct nodei_recorder *recorder, struct base_slice ckey);
-/* Must be called with each page of the source. Returns NOMEM on failure. `is_long`
- * is set for the page of a segment, which may be large although its rows are not. */
+/* Copies a page to the recorder's trail if that keeps pages, and must be called with each page of
+ * the source. A page above 4 MiB is skipped, unless the reader takes batches or `is_long` is set, as
+ * for the page of a segment (node/backend/segments.h), which may be large although its rows are not.
+ * Returns NOMEM on failure. */
 BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
                                       bool is_long, struct base_err *err);
 
@@ -61,15 +65,16 @@ BASE_MUST int nodei_assume_absent(struct node_session *session, struct base_uuid
                                   struct base_slice pkey, struct base_slice ckey,
                                   struct base_err *err);
 
-/* Must be called before a write to the table, so that the trails of that table are recorded.
- * Returns NOMEM, or an I/O error of a temporary file. */
+/* Makes the trails of the table digest the pages that they have kept, and all further rows. Call it
+ * before each write to the table. Returns NOMEM, or an I/O error of a temporary file. */
 BASE_MUST int nodei_follow_trails(struct node_session *session, struct base_uuid table_id,
                                   struct base_err *err);
 /* Moves the digests of the rows that `helper` has scanned with `records_all_reads` set to the
  * session's record, if that still has a read of the table. `helper` must have no open reads. */
 void nodei_adopt_reads(struct node_session *session, struct node_session *helper,
                        struct base_uuid table_id);
-/* Records how far the open reads have come. */
+/* Records the rows and ranges that the open reads have passed so far. The session must have a
+ * record. */
 void nodei_complete_record(struct node_session *session);
 /* Prepends to *list the observations of the rows that `m` writes and, if `is_first` is set, all
  * others that apply to its partition. They are allocated in `arena` and borrow from `m` and the
@@ -83,7 +88,7 @@ BASE_MUST int nodei_list_observations(struct node_session *session, const struct
 BASE_MUST int nodei_project_observed(const struct nodei_observation *list,
                                      const struct model_table *table, struct base_arena *arena,
                                      struct model_read *cmd);
-/* Must be called after the session has committed `mutations`, which outdate what it has read. */
+/* Removes from the record what `mutations` have outdated. Call it after their commit. */
 void nodei_forget_written(struct node_session *session, struct base_slice mutations);
 /* Ends the record of the transaction. The trails of statements that are still running remain. */
 void nodei_discard_record(struct node_session *session);
@@ -94,7 +99,7 @@ bool nodei_has_recorded(const struct node_session *session, struct base_uuid tab
                         struct base_slice pkey);
 /* Returns the length in bytes of the longest recorded row, without the values that were omitted. */
 size_t nodei_get_longest_row_read(const struct node_session *session);
-/* Returns true if a recorded read had a consistency level below a quorum. */
+/* Returns true if a recorded read was at ONE or LOCAL_ONE. The session must have a record. */
 bool nodei_has_weak_read(const struct node_session *session);
 
 /* Commits `write`, if all that the transaction has read in its partitions still holds, and so do
@@ -106,7 +111,8 @@ BASE_MUST int nodei_commit_checked(struct node_session *session,
 /* Sends `write` without a check, and forgets the reads that it outdates. */
 BASE_MUST int nodei_commit_unchecked(struct node_session *session,
                                      const struct node_write_request *write, struct base_err *err);
-/* These are the protocol's `prepare_write` and `commit`, which a takeover uses too. (checked.c) */
+/* These implement `prepare_write` and `commit` of struct nodei_protocol. They also serve a
+ * transaction whose standalone store a node has taken over. (checked.c) */
 BASE_MUST int nodei_prepare_checked_write(struct node_session *session,
                                           const struct node_write_request *write,
                                           bool *is_validated, struct base_err *err);

@@ -48,7 +48,8 @@ struct read_list {
     struct validated_read *all;
     size_t count, cap;
 };
-/* The record of a transaction's reads: those of single partitions, and scans. */
+/* The record of a transaction's reads: those of single partitions, and scans. It belongs to the
+ * session's thread, which waits while the backend calls decide(), perhaps on another thread. */
 struct nodei_validated_reads {
     struct base_arena arena;
     struct read_list partitions, scans;

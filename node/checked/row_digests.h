@@ -1,7 +1,7 @@
 /* A set of row digests for any number of rows. It is a hash table that continues in temporary
  * files, and then needs 32 MiB of memory and two bits for each row. Adding an entry costs
- * sequential writes at most, and finding a row costs one read of a file for each set of columns in use. One thread uses a set at a
- * time. */
+ * sequential writes at most, and finding a row costs one read of a file for each set of columns in
+ * use. One thread uses a set at a time. */
 #ifndef NODE_CHECKED_ROW_DIGESTS_H
 #define NODE_CHECKED_ROW_DIGESTS_H
 
