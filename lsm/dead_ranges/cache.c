@@ -3,7 +3,7 @@
  *
  * Invariants, whenever the partition's shard lock in the active memtable is free:
  *  1. No row in entry->dead is live at or after entry->from_s.
- *  2. In the range of entry->doomed, only the rows whose keys have not been consumed can be live at
+ *  2. In the range of entry->tracked, only the rows whose keys have not been consumed can be live at
  *     or after entry->from_s, and none of them has a timestamp above `ts_max`.
  *  3. Every row that may have come to life since a watch was opened lies between the watch's
  *     `written_lo` and `written_hi`, or the watch has no entry. */
@@ -20,7 +20,7 @@
 enum { SHARD_COUNT = 8, FILTER_SIZE = 2048, WATCHES_MAX = 64 };
 
 /* A copy of a struct lsmi_live_rows. A deletion of the next row consumes its key. */
-struct doomed_rows {
+struct tracked_rows {
     size_t size; /* of this allocation */
     struct model_range range;
     struct base_reader keys;
@@ -33,7 +33,7 @@ struct lsmi_dead_entry {
     TAILQ_ENTRY(lsmi_dead_entry) in_lru;
     struct base_uuid table_id;
     struct lsmi_range_set dead;
-    struct doomed_rows *doomed; /* may be NULL */
+    struct tracked_rows *tracked; /* may be NULL */
     int64_t from_s;
     struct lsmi_dead_watch *watches;
     size_t watch_count;
@@ -110,7 +110,7 @@ static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *
     TAILQ_REMOVE(&shard->lru, e, in_lru);
     shard->size -= e->size;
     lsmi_range_set_fini(&e->dead);
-    free(e->doomed);
+    free(e->tracked);
     free(e);
 }
 
@@ -118,7 +118,7 @@ static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *
 static void update_size(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e)
 {
     shard->size -= e->size;
-    e->size = sizeof *e + e->pkey_len + e->dead.bytes.cap + (e->doomed ? e->doomed->size : 0);
+    e->size = sizeof *e + e->pkey_len + e->dead.bytes.cap + (e->tracked ? e->tracked->size : 0);
     shard->size += e->size;
     while (shard->size > shard->cache->shard_size_max && shard->entries.count > 1)
         remove_entry(shard, TAILQ_FIRST(&shard->lru) == e ? TAILQ_NEXT(e, in_lru)
@@ -209,31 +209,32 @@ void lsmi_dead_cache_admit(struct lsmi_dead_cache *cache, struct base_uuid table
 
 /* Rows that are about to be deleted. */
 
-/* Sets *key to the next doomed row, and returns a reader for the keys after it. *key is empty if
+/* Sets *key to the next tracked row, and returns a reader for the keys after it. *key is empty if
  * all rows have been deleted. */
-static struct base_reader peek_doomed_row(const struct doomed_rows *doomed, struct base_slice *key)
+static struct base_reader peek_tracked_row(const struct tracked_rows *tracked,
+                                           struct base_slice *key)
 {
-    struct base_reader in = doomed->keys;
+    struct base_reader in = tracked->keys;
     if (!base_reader_left(&in) || !base_get_bytes(&in, key))
         *key = (struct base_slice){0};
     return in;
 }
 
-/* Adds the range before the first doomed row that is still live to the dead ranges. Frees the
- * doomed rows if none is left or if `is_final` is set. */
-static void settle_doomed_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
-                               bool is_final)
+/* Adds the range before the first tracked row that is still live to the dead ranges. Frees the
+ * tracked rows if none is left or if `is_final` is set. */
+static void settle_tracked_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
+                                bool is_final)
 {
-    struct model_range range = e->doomed->range;
+    struct model_range range = e->tracked->range;
     struct base_slice next;
-    peek_doomed_row(e->doomed, &next);
+    peek_tracked_row(e->tracked, &next);
     if (next.len)
         range.hi = lsmi_position_set(&shard->hi, next, MODEL_KEY_BEFORE) ? base_buf_view(&shard->hi)
                                                                          : range.lo;
     lsmi_range_set_add(&e->dead, range, &shard->scratch);
     if (is_final || !next.len) {
-        free(e->doomed);
-        e->doomed = NULL;
+        free(e->tracked);
+        e->tracked = NULL;
     }
     update_size(shard, e);
 }
@@ -242,12 +243,12 @@ static void note_deleted_row(struct lsmi_dead_shard *shard, struct lsmi_dead_ent
                              struct base_slice ckey, struct model_deletion deletion)
 {
     struct base_slice next;
-    const struct base_reader rest = peek_doomed_row(e->doomed, &next);
-    if (deletion.ts < e->doomed->ts_max || !base_slice_equal(ckey, next))
+    const struct base_reader rest = peek_tracked_row(e->tracked, &next);
+    if (deletion.ts < e->tracked->ts_max || !base_slice_equal(ckey, next))
         return;
-    e->doomed->keys = rest;
+    e->tracked->keys = rest;
     if (!base_reader_left(&rest))
-        settle_doomed_rows(shard, e, true);
+        settle_tracked_rows(shard, e, true);
 }
 
 /* Writes. */
@@ -282,8 +283,8 @@ static bool note_live_row(struct lsmi_dead_shard *shard, struct lsmi_dead_entry 
     for (struct lsmi_dead_watch *watch = e->watches; watch; watch = watch->next)
         if (!extend_written_range(watch, ckey, ckey))
             return false;
-    if (e->doomed && ranges_overlap(e->doomed->range, (struct model_range){ckey, ckey}))
-        settle_doomed_rows(shard, e, true);
+    if (e->tracked && ranges_overlap(e->tracked->range, (struct model_range){ckey, ckey}))
+        settle_tracked_rows(shard, e, true);
     if (!lsmi_range_set_contains(&e->dead, ckey))
         return true;
     if (!lsmi_position_set(&shard->lo, ckey, MODEL_KEY_BEFORE) ||
@@ -310,7 +311,7 @@ static bool note_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e,
         if ((row.flags & MODEL_ROW_LIVENESS) || row.cells.len) {
             if (!note_live_row(shard, e, ckey))
                 return false;
-        } else if (e->doomed) {
+        } else if (e->tracked) {
             note_deleted_row(shard, e, ckey, row.deletion);
         }
     }
@@ -360,8 +361,8 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
     if (e) {
         TAILQ_REMOVE(&shard->lru, e, in_lru);
         TAILQ_INSERT_TAIL(&shard->lru, e, in_lru);
-        if (e->doomed)
-            settle_doomed_rows(shard, e, false);
+        if (e->tracked)
+            settle_tracked_rows(shard, e, false);
 
         lsmi_range_set_clear(ranges);
         if (query->now_s >= e->from_s)
@@ -425,38 +426,38 @@ static struct base_slice copy_slice(uint8_t **at, struct base_slice from)
 }
 
 /* Returns a copy of `rows`, or NULL if memory runs out. */
-static struct doomed_rows *copy_live_rows(const struct lsmi_live_rows *rows)
+static struct tracked_rows *copy_live_rows(const struct lsmi_live_rows *rows)
 {
     const size_t size =
-        sizeof(struct doomed_rows) + rows->range.lo.len + rows->range.hi.len + rows->keys.len;
-    struct doomed_rows *doomed = malloc(size);
-    if (!doomed)
+        sizeof(struct tracked_rows) + rows->range.lo.len + rows->range.hi.len + rows->keys.len;
+    struct tracked_rows *tracked = malloc(size);
+    if (!tracked)
         return NULL;
-    uint8_t *at = doomed->bytes;
-    doomed->size = size;
-    doomed->range.lo = copy_slice(&at, rows->range.lo);
-    doomed->range.hi = copy_slice(&at, rows->range.hi);
-    doomed->keys = base_reader(copy_slice(&at, rows->keys));
-    doomed->ts_max = rows->ts_max;
-    return doomed;
+    uint8_t *at = tracked->bytes;
+    tracked->size = size;
+    tracked->range.lo = copy_slice(&at, rows->range.lo);
+    tracked->range.hi = copy_slice(&at, rows->range.hi);
+    tracked->keys = base_reader(copy_slice(&at, rows->keys));
+    tracked->ts_max = rows->ts_max;
+    return tracked;
 }
 
 void lsmi_dead_watch_report_live(struct lsmi_dead_watch *watch, const struct lsmi_live_rows *rows)
 {
     struct lsmi_dead_shard *shard = watch->shard;
-    struct doomed_rows *doomed = copy_live_rows(rows);
+    struct tracked_rows *tracked = copy_live_rows(rows);
     pthread_mutex_lock(&shard->lock);
     struct lsmi_dead_entry *e = watch->entry;
-    if (e && doomed && !ranges_overlap(rows->range, get_written_range(watch))) {
-        if (e->doomed)
-            settle_doomed_rows(shard, e, true);
-        e->doomed = doomed;
-        doomed = NULL;
+    if (e && tracked && !ranges_overlap(rows->range, get_written_range(watch))) {
+        if (e->tracked)
+            settle_tracked_rows(shard, e, true);
+        e->tracked = tracked;
+        tracked = NULL;
         e->from_s = rows->from_s > e->from_s ? rows->from_s : e->from_s;
         update_size(shard, e);
     }
     pthread_mutex_unlock(&shard->lock);
-    free(doomed);
+    free(tracked);
 }
 
 size_t lsmi_dead_watch_get_keys_max(const struct lsmi_dead_watch *watch)

@@ -64,11 +64,11 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         self.changes = []  # the SQL statements that wait for the commit
         self._dropped = set()  # the table names and (table, column) pairs that those statements drop
         self._removed = {}  # by table, the TableOptions that have been removed and not yet replaced
-        self._doomed = {}  # by table, the error to raise unless a later operation deletes or repairs it
+        self._pending_errors = {}  # by table, the error to raise unless a later operation deletes or repairs it
 
     def __exit__(self, kind, error, traceback):
-        if not kind and self._doomed:
-            error = self._doomed.popitem()[1]
+        if not kind and self._pending_errors:
+            error = self._pending_errors.popitem()[1]
             super().__exit__(type(error), error, None)
             raise error
 
@@ -174,7 +174,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
 
         table = model._meta.db_table
         self._removed.pop(table, None)
-        self._doomed.pop(table, None)
+        self._pending_errors.pop(table, None)
         self._dropped.add(table)
         self._change(f"DROP TABLE IF EXISTS {quote(table)}")
 
@@ -217,7 +217,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         if not self._options(model):
             super().remove_field(model, field)
         elif field.primary_key or field in model._meta.pk_fields:
-            self._doomed[table] = _refusal(model, f"change its key; {_COPY_AND_SWITCH}")
+            self._pending_errors[table] = _refusal(model, f"change its key; {_COPY_AND_SWITCH}")
         elif field.concrete:
             self._set_index(model, field, False)
             self._dropped.add((table, field.column))
@@ -286,7 +286,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         if not isinstance(constraint, TableOptions):
             return super().remove_constraint(model, constraint)
         self._removed[model._meta.db_table] = constraint
-        self._doomed[model._meta.db_table] = _refusal(model, f"become an ordinary table; {_COPY_AND_SWITCH}")
+        self._pending_errors[model._meta.db_table] = _refusal(model, f"become an ordinary table; {_COPY_AND_SWITCH}")
 
     def add_constraint(self, model, constraint):
         if not self._options(model):
@@ -297,7 +297,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         if old := self._removed.pop(table, None):
             if any(getattr(old, name) != getattr(constraint, name) for name in ("partition_key", "clustering", "last_write_wins")):
                 raise _refusal(model, f"change an option other than ttl; {_COPY_AND_SWITCH}")
-            del self._doomed[table]
+            del self._pending_errors[table]
             self._cql("ALTER TABLE", table, f"WITH default_time_to_live = {constraint.ttl_s}")
         elif self.atomic_migration and not self._has_rows(model):
             # If a new model has foreign keys, makemigrations may add its constraints in a second migration.
