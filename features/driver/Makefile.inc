@@ -14,6 +14,8 @@ libdriver_la_SOURCES = \
 	features/driver/masks.c \
 	features/driver/members.c \
 	features/driver/nearest.c \
+	features/driver/pipeline.c \
+	features/driver/pipeline.h \
 	features/driver/query.c \
 	features/driver/read.c \
 	features/driver/relay.c \
@@ -23,8 +25,6 @@ libdriver_la_SOURCES = \
 	features/driver/sizes.c \
 	features/driver/statement.c \
 	features/driver/topology.c \
-	features/driver/uplink.c \
-	features/driver/uplink.h \
 	features/driver/where.c \
 	features/driver/write.c \
 	features/driver/write_checks.c \

@@ -7,7 +7,7 @@
 #include "features/driver/client/client.h"
 #include "features/driver/client/cluster.h"
 #include "features/driver/client/server_error.h"
-#include "features/driver/uplink.h"
+#include "features/driver/pipeline.h"
 
 /* Opens and closes the backend of a node (node/core/parts.h). */
 extern const struct node_foreign_ops driver_foreign_ops;

@@ -35,7 +35,7 @@ static int init_target(struct push_target *t, const struct push_target_config *c
     t->consistency = config->consistency;
     t->compare_tables = config->compare_tables;
     t->location.tls |= config->requires_tls || config->ca || config->certificate || config->key;
-    t->uplink = (struct driver_uplink){
+    t->pipeline = (struct driver_pipeline){
         .location = &t->location,
         .credentials = {config->password_file, config->ca, config->certificate, config->key, true},
         .is_interrupted = config->is_interrupted,
@@ -46,7 +46,7 @@ static int init_target(struct push_target *t, const struct push_target_config *c
              t->location.url, t->keyspace[0] ? "/" : "", t->keyspace);
     t->description = description;
 
-    struct node_credentials *c = &t->uplink.credentials;
+    struct node_credentials *c = &t->pipeline.credentials;
     return keep_string(t, &t->description) && keep_string(t, &c->secret_file) &&
                    keep_string(t, &c->ca) && keep_string(t, &c->certificate) &&
                    keep_string(t, &c->key)
@@ -75,7 +75,7 @@ void push_target_free(struct push_target *t)
 {
     if (!t)
         return;
-    driver_uplink_close(&t->uplink);
+    driver_pipeline_close(&t->pipeline);
     model_schema_release(t->schema);
     base_arena_fini(&t->strings);
     base_arena_fini(&t->arena);
@@ -126,7 +126,8 @@ static int map_mutations(struct push_target *t, struct base_slice mutations, str
                          size_t *count)
 {
     /* CQL has no way to write a value that has expired. */
-    const int64_t dead_s = t->takes_batches ? -1 : driver_uplink_get_time_us(&t->uplink) / 1000000;
+    const int64_t dead_s =
+        t->takes_batches ? -1 : driver_pipeline_get_time_us(&t->pipeline) / 1000000;
     struct base_buf row;
     base_buf_init_in_arena(&row, &t->arena, BUFFER_LEN_MAX);
 
@@ -156,7 +157,7 @@ static int map_mutations(struct push_target *t, struct base_slice mutations, str
 static uint64_t hash_receipt(const struct push_target *t)
 {
     const uint64_t seed = base_checksum_seeded(&t->schema_version, sizeof t->schema_version,
-                                               t->uplink.connection_count);
+                                               t->pipeline.connection_count);
     return base_checksum_seeded(&t->receipt, sizeof t->receipt, seed);
 }
 
@@ -183,7 +184,7 @@ static bool read_response(struct push_target *t, struct base_reader *rows)
     t->receipt = t->response.receipt;
     if (!t->response.is_unreplicated &&
         t->response.write_us / 1000000 <=
-            driver_uplink_get_time_us(&t->uplink) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
+            driver_pipeline_get_time_us(&t->pipeline) / 1000000 + CQL_ROWS_AHEAD_MAX_S)
         *get_honored(t) = hash_receipt(t);
     return true;
 }
@@ -196,8 +197,8 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     struct base_buf blob;
     base_buf_init_in_arena(&blob, &t->arena, BUFFER_LEN_MAX);
     int rc = push_batch_encode(t->to, mutations, count, &blob, err);
-    if (rc == BASE_OK && blob.len > DRIVER_UPLINK_REQUEST_BYTES_MAX)
-        rc = base_err_set(err, BASE_E_LIMIT, DRIVER_UPLINK_SIZE_MESSAGE);
+    if (rc == BASE_OK && blob.len > DRIVER_PIPELINE_REQUEST_BYTES_MAX)
+        rc = base_err_set(err, BASE_E_LIMIT, DRIVER_PIPELINE_SIZE_MESSAGE);
     *is_row_fault = rc == BASE_E_LIMIT;
     BASE_TRY(rc);
 
@@ -213,7 +214,7 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
                                                 .value_count = BASE_COUNT(values),
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct driver_reply reply;
-    rc = driver_uplink_query(&t->uplink, &t->arena, &query, &reply, err);
+    rc = driver_pipeline_query(&t->pipeline, &t->arena, &query, &reply, err);
 
     /* A node refuses a message above its own limit without reading it. If there is another cause,
      * a smaller part of the rows meets it too. */
@@ -239,14 +240,14 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
 static int prepare_target(struct push_target *t, bool may_create, struct base_err *err)
 {
     BASE_TRY(pushi_target_find_table(t, may_create, err));
-    t->takes_batches |= t->probed_connection != t->uplink.connection_count;
+    t->takes_batches |= t->probed_connection != t->pipeline.connection_count;
     if (t->takes_batches && *get_honored(t) != hash_receipt(t)) {
         bool is_row_fault;
         const int rc = send_batch(t, (struct base_slice){0}, 0, &is_row_fault, err);
         if (rc != BASE_OK && rc != BASE_E_SYNTAX)
             return rc;
         t->takes_batches = rc == BASE_OK;
-        t->probed_connection = t->uplink.connection_count;
+        t->probed_connection = t->pipeline.connection_count;
     }
 
     for (size_t i = 0; !t->takes_batches && i < t->from->column_count; i++) {
@@ -273,9 +274,9 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     t->response = (struct push_response){.receipt = receipt};
     snprintf(t->name, sizeof t->name, "%.*s", BASE_SLICE_ARG(name));
 
-    const size_t first_host = t->uplink.host;
+    const size_t first_host = t->pipeline.host;
     int rc = prepare_target(t, may_create, err);
-    while (driver_uplink_fail_over(&t->uplink, rc, first_host))
+    while (driver_pipeline_fail_over(&t->pipeline, rc, first_host))
         rc = prepare_target(t, may_create, err);
     if (rc != BASE_OK) {
         t->to = NULL;
@@ -283,8 +284,8 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     }
 
     t->table_id = t->to->id;
-    *out = (struct push_contact){driver_uplink_get_time_us(&t->uplink), t->table_id, t->response,
-                                 t->takes_batches, t->to->options.gc_grace_s};
+    *out = (struct push_contact){driver_pipeline_get_time_us(&t->pipeline), t->table_id,
+                                 t->response, t->takes_batches, t->to->options.gc_grace_s};
     if (out->response.write_us < out->now_us)
         out->response.write_us = out->now_us;
 
@@ -318,9 +319,10 @@ static int send_once(struct push_target *t, struct base_slice mutations, bool *i
 
     int rc = base_err_explain(err, map_mutations(t, mutations, &mapped, &count), "translate rows");
     if (rc == BASE_OK)
-        rc = t->takes_batches ? send_batch(t, base_buf_view(&mapped), count, is_refused, err)
-                              : driver_uplink_write(&t->uplink, t->schema, base_buf_view(&mapped),
-                                                    t->consistency, is_refused, t->faults, err);
+        rc = t->takes_batches
+                 ? send_batch(t, base_buf_view(&mapped), count, is_refused, err)
+                 : driver_pipeline_write(&t->pipeline, t->schema, base_buf_view(&mapped),
+                                         t->consistency, is_refused, t->faults, err);
     base_buf_fini(&mapped);
     return rc;
 }
@@ -331,7 +333,7 @@ static int send_to_host(struct push_target *t, struct base_slice mutations, bool
 {
     *is_row_fault = false;
     base_arena_reset(&t->arena);
-    if (!t->to || !driver_uplink_is_open(&t->uplink))
+    if (!t->to || !driver_pipeline_is_open(&t->pipeline))
         BASE_TRY(check_target(t, err));
 
     for (bool is_first = true;; is_first = false) {
@@ -359,10 +361,10 @@ static int send_to_host(struct push_target *t, struct base_slice mutations, bool
 int push_target_send(struct push_target *t, struct base_slice mutations, bool *is_row_fault,
                      struct base_buf *faults, struct base_err *err)
 {
-    const size_t first_host = t->uplink.host;
+    const size_t first_host = t->pipeline.host;
     t->faults = faults;
     int rc = send_to_host(t, mutations, is_row_fault, err);
-    while (!*is_row_fault && driver_uplink_fail_over(&t->uplink, rc, first_host))
+    while (!*is_row_fault && driver_pipeline_fail_over(&t->pipeline, rc, first_host))
         rc = send_to_host(t, mutations, is_row_fault, err);
     t->faults = NULL;
 

@@ -3,7 +3,7 @@
  * A target connects when it is first used, stays connected between passes, and connects again after
  * a failure. It uses only the hosts of its URL, and a call fails only after it has tried each. One
  * thread may use it at a time. Its functions block for at most the timeout of each request
- * (features/driver/uplink.h). */
+ * (features/driver/pipeline.h). */
 #ifndef FEATURES_PUSH_TARGET_H
 #define FEATURES_PUSH_TARGET_H
 

@@ -14,7 +14,7 @@ struct push_target {
     int consistency;
     int (*compare_tables)(const struct model_table *from, const struct model_table *to,
                           struct base_err *err);
-    struct driver_uplink uplink;
+    struct driver_pipeline pipeline;
     struct base_arena arena; /* is reset by each call */
 
     /* Whether the server understands PUSH_BATCH_REQUEST, and the connection that has shown it. */

@@ -48,7 +48,7 @@ static int execute(struct push_target *t, struct base_buf text, int consistency,
     const struct cql_query query = {.text = base_slice(text.data, cql_split(base_buf_view(&text))),
                                     .options = {.consistency = (uint16_t)consistency,
                                                 .serial_consistency = CQL_SERIAL_DEFAULT}};
-    return driver_uplink_query(&t->uplink, &t->arena, &query, reply, err);
+    return driver_pipeline_query(&t->pipeline, &t->arena, &query, reply, err);
 }
 
 /* The values in the last column of a result. */
@@ -79,7 +79,7 @@ int pushi_target_test_write(struct push_target *t, struct base_err *err)
     struct driver_reply reply;
     struct base_buf text = format(t, "DELETE FROM \"%.*s\".\"%s\" USING TIMESTAMP %lld",
                                   BASE_SLICE_ARG(get_keyspace(t)), t->name,
-                                  (long long)driver_uplink_get_time_us(&t->uplink));
+                                  (long long)driver_pipeline_get_time_us(&t->pipeline));
     for (size_t i = 0; i < t->to->partition_key_count; i++) {
         base_buf_add_str(&text, i ? " AND " : " WHERE ");
         base_buf_record(&text, cql_put_identifier(t->to->columns[i].name, &text));
@@ -153,10 +153,10 @@ static int load_table(struct push_target *t, struct base_err *err)
 /* Sets *out to the cluster's present table, or to NULL if there is none. */
 static int get_table(struct push_target *t, const struct model_table **out, struct base_err *err)
 {
-    BASE_TRY(driver_uplink_sync(&t->uplink, err));
-    if (!t->schema || !base_uuid_equal(t->schema_version, t->uplink.schema_version)) {
+    BASE_TRY(driver_pipeline_sync(&t->pipeline, err));
+    if (!t->schema || !base_uuid_equal(t->schema_version, t->pipeline.schema_version)) {
         model_schema_release(t->schema);
-        t->schema_version = t->uplink.schema_version;
+        t->schema_version = t->pipeline.schema_version;
         if (!(t->schema = model_schema_new()))
             return base_err_no_memory(err, NULL);
     }
@@ -220,7 +220,7 @@ static int create_types(struct push_target *t, const struct model_type *type, st
     struct base_buf text = format(t, " ");
     base_buf_record(&text, cql_describe_type(&definition, &text));
     const int rc = create_object(t, text, err);
-    return rc == BASE_E_INVALID && driver_uplink_is_open(&t->uplink) ? BASE_OK : rc;
+    return rc == BASE_E_INVALID && driver_pipeline_is_open(&t->pipeline) ? BASE_OK : rc;
 }
 
 /* Returns true for the entries of `extensions` that tell SQL how to present the table's columns.

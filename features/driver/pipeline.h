@@ -1,12 +1,12 @@
-/* An uplink is a single connection to a cluster, for a client that writes over a slow or unreliable
+/* A pipeline is a single connection to a cluster, for a client that writes over a slow or unreliable
  * network (features/push/).
  *
  * Unlike the session backend, it uses only the hosts of its URL, reads neither the topology nor the
  * whole schema, pipelines its writes, and never reads the local wall clock. A request times out
  * after the location's timeout, 10 s by default, plus one second for each 5 KB of its size. Any
- * failure of the network closes the connection. One thread may use an uplink at a time. */
-#ifndef FEATURES_DRIVER_UPLINK_H
-#define FEATURES_DRIVER_UPLINK_H
+ * failure of the network closes the connection. One thread may use a pipeline at a time. */
+#ifndef FEATURES_DRIVER_PIPELINE_H
+#define FEATURES_DRIVER_PIPELINE_H
 
 #include <sys/types.h>
 
@@ -17,17 +17,17 @@
 struct model_schema;
 
 /* A server closes the connection after a larger request, unless its default limit was raised. */
-#define DRIVER_UPLINK_REQUEST_BYTES_MAX (CQL_WIRE_FRAME_SIZE_MAX_DEFAULT - 1024)
-#define DRIVER_UPLINK_SIZE_MESSAGE "the row exceeds the native protocol's limit of 16 MiB"
+#define DRIVER_PIPELINE_REQUEST_BYTES_MAX (CQL_WIRE_FRAME_SIZE_MAX_DEFAULT - 1024)
+#define DRIVER_PIPELINE_SIZE_MESSAGE "the row exceeds the native protocol's limit of 16 MiB"
 
-struct driver_uplink {
+struct driver_pipeline {
     /* The caller sets these members, zeroes the others, and keeps their referents alive. */
     const struct node_location *location;
     struct node_credentials credentials;
     bool (*is_interrupted)(void *ctx); /* may be NULL */
     void *ctx;
 
-    struct base_uuid schema_version; /* as of the latest driver_uplink_sync() */
+    struct base_uuid schema_version; /* as of the latest driver_pipeline_sync() */
     uint64_t connection_count;       /* the number of connections that have been opened */
     size_t host; /* modulo their number, the endpoint that is tried first; it only grows */
 
@@ -37,29 +37,29 @@ struct driver_uplink {
     struct base_uuid refused_version; /* the schema under which all hosts have refused a request */
     int64_t clock_offset_us;
     struct base_arena prepared_arena;
-    struct driveri_uplink_statement *prepared;
+    struct driveri_pipeline_statement *prepared;
 };
 
-/* Closes the connection, if there is one. The uplink then holds no resources. */
-void driver_uplink_close(struct driver_uplink *uplink);
-bool driver_uplink_is_open(const struct driver_uplink *uplink);
+/* Closes the connection, if there is one. The pipeline then holds no resources. */
+void driver_pipeline_close(struct driver_pipeline *pipeline);
+bool driver_pipeline_is_open(const struct driver_pipeline *pipeline);
 /* Reads the server's clock and schema version in one round trip. If there is no connection, or if
  * that has broken, it first connects to the first host that responds. Returns UNAVAILABLE,
- * UNAUTHORIZED, CONFIG, INTERRUPTED, or the errors of driver_uplink_query(). */
-BASE_MUST int driver_uplink_sync(struct driver_uplink *uplink, struct base_err *err);
+ * UNAUTHORIZED, CONFIG, INTERRUPTED, or the errors of driver_pipeline_query(). */
+BASE_MUST int driver_pipeline_sync(struct driver_pipeline *pipeline, struct base_err *err);
 /* Decides whether to repeat an idempotent operation that has ended with `rc`, and whose first
- * attempt began while uplink->host was `first_host`. If so, it closes the connection, so that
- * driver_uplink_sync() connects to the next host, and returns true. Each host gets one attempt. */
-bool driver_uplink_fail_over(struct driver_uplink *uplink, int rc, size_t first_host);
+ * attempt began while pipeline->host was `first_host`. If so, it closes the connection, so that
+ * driver_pipeline_sync() connects to the next host, and returns true. Each host gets one attempt. */
+bool driver_pipeline_fail_over(struct driver_pipeline *pipeline, int rc, size_t first_host);
 /* Returns the server's present time in microseconds since 1970, extrapolated from the latest
- * driver_uplink_sync(). It is behind by at most that round trip and a millisecond. */
-int64_t driver_uplink_get_time_us(const struct driver_uplink *uplink);
+ * driver_pipeline_sync(). It is behind by at most that round trip and a millisecond. */
+int64_t driver_pipeline_get_time_us(const struct driver_pipeline *pipeline);
 
 /* Executes a query once on the open connection. *reply is allocated in `arena`. Returns the
  * translated error of the server, or that of the connection. */
-BASE_MUST int driver_uplink_query(struct driver_uplink *uplink, struct base_arena *arena,
-                                  const struct cql_query *query, struct driver_reply *reply,
-                                  struct base_err *err);
+BASE_MUST int driver_pipeline_query(struct driver_pipeline *pipeline, struct base_arena *arena,
+                                    const struct cql_query *query, struct driver_reply *reply,
+                                    struct base_err *err);
 /* Writes encoded mutations of the tables in `schema` as CQL, with their timestamps and the TTLs
  * that remain by the server's clock. They must have no counters and no elements of lists. After an
  * error, any of them may have been applied.
@@ -70,9 +70,9 @@ BASE_MUST int driver_uplink_query(struct driver_uplink *uplink, struct base_aren
  *
  * If `faults` is not NULL, each mutation must have one row. A row that the server refuses is then
  * no error, but is appended to that list (cql_rows_put_fault()), and the others are written. */
-BASE_MUST int driver_uplink_write(struct driver_uplink *uplink, struct model_schema *schema,
-                                  struct base_slice mutations, int consistency, bool *is_refused,
-                                  struct base_buf *faults, struct base_err *err);
+BASE_MUST int driver_pipeline_write(struct driver_pipeline *pipeline, struct model_schema *schema,
+                                    struct base_slice mutations, int consistency, bool *is_refused,
+                                    struct base_buf *faults, struct base_err *err);
 
 /* Replaces the reference at *schema with a snapshot that also has the object which the first
  * statement of `text` creates. A table gets the ID `id`. Returns the errors of parsing and

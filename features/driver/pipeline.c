@@ -1,4 +1,4 @@
-/* A single connection for writes over an unreliable network (uplink.h). */
+/* A single connection for writes over an unreliable network (pipeline.h). */
 #include <stdlib.h>
 
 #include "base/consistency.h"
@@ -19,70 +19,70 @@ enum {
     PREPARED_BYTES_MAX = 1 << 20, /* of the cache */
 };
 
-struct driveri_uplink_statement {
-    struct driveri_uplink_statement *next;
+struct driveri_pipeline_statement {
+    struct driveri_pipeline_statement *next;
     struct base_slice text, id;
 };
 
-int64_t driver_uplink_get_time_us(const struct driver_uplink *u)
+int64_t driver_pipeline_get_time_us(const struct driver_pipeline *p)
 {
-    return node_get_uptime_us() + u->clock_offset_us;
+    return node_get_uptime_us() + p->clock_offset_us;
 }
 
 /* The connection. */
 
-static void forget_prepared(struct driver_uplink *u)
+static void forget_prepared(struct driver_pipeline *p)
 {
-    base_arena_reset(&u->prepared_arena);
-    u->prepared = NULL;
+    base_arena_reset(&p->prepared_arena);
+    p->prepared = NULL;
 }
 
-bool driver_uplink_is_open(const struct driver_uplink *u)
+bool driver_pipeline_is_open(const struct driver_pipeline *p)
 {
-    return u->pid == getpid();
+    return p->pid == getpid();
 }
 
-void driver_uplink_close(struct driver_uplink *u)
+void driver_pipeline_close(struct driver_pipeline *p)
 {
-    if (driver_uplink_is_open(u)) /* A child of fork() does not have the socket (net/fork.h). */
-        driver_close(&u->connection);
-    if (u->pid)
-        base_arena_fini(&u->prepared_arena);
-    u->prepared = NULL;
-    u->pid = 0;
+    if (driver_pipeline_is_open(p)) /* A child of fork() does not have the socket (net/fork.h). */
+        driver_close(&p->connection);
+    if (p->pid)
+        base_arena_fini(&p->prepared_arena);
+    p->prepared = NULL;
+    p->pid = 0;
 }
 
-static int get_timeout_ms(const struct driver_uplink *u, size_t request_bytes)
+static int get_timeout_ms(const struct driver_pipeline *p, size_t request_bytes)
 {
-    return (int)((u->location->timeout_ms ? u->location->timeout_ms : TIMEOUT_MS) +
+    return (int)((p->location->timeout_ms ? p->location->timeout_ms : TIMEOUT_MS) +
                  request_bytes / BYTES_PER_MS_MIN);
 }
 
 /* Tries the hosts in the order of the URL, so that clients which create the same table do so
  * through the same coordinator. Apache Cassandra would otherwise give it several IDs. */
-static int open_connection(struct driver_uplink *u, struct base_err *err)
+static int open_connection(struct driver_pipeline *p, struct base_err *err)
 {
-    const struct node_location *location = u->location;
+    const struct node_location *location = p->location;
     char password[DRIVERI_PASSWORD_SIZE] = "";
     struct driver_config config = {
         .lz4 = true,
-        .connect_timeout_ms = get_timeout_ms(u, 0),
-        .tls = {.certificate = u->credentials.certificate,
-                .key = u->credentials.key,
-                .ca = u->credentials.ca},
-        .interrupted = u->is_interrupted,
-        .interrupted_ctx = u->ctx,
+        .connect_timeout_ms = get_timeout_ms(p, 0),
+        .tls = {.certificate = p->credentials.certificate,
+                .key = p->credentials.key,
+                .ca = p->credentials.ca},
+        .interrupted = p->is_interrupted,
+        .interrupted_ctx = p->ctx,
     };
-    driver_uplink_close(u);
-    BASE_TRY(driveri_read_password(location, &u->credentials, password, err));
+    driver_pipeline_close(p);
+    BASE_TRY(driveri_read_password(location, &p->credentials, password, err));
 
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < location->endpoint_count && !driveri_is_final_connect_result(rc); i++) {
-        u->host += i > 0;
-        config.host = location->endpoints[u->host % location->endpoint_count].host;
-        config.port = location->endpoints[u->host % location->endpoint_count].port;
+        p->host += i > 0;
+        config.host = location->endpoints[p->host % location->endpoint_count].host;
+        config.port = location->endpoints[p->host % location->endpoint_count].port;
         base_err_clear(err);
-        rc = driveri_connect(&u->connection, location, password, config, err);
+        rc = driveri_connect(&p->connection, location, password, config, err);
     }
     explicit_bzero(password, sizeof password);
     if (rc != BASE_OK)
@@ -90,39 +90,39 @@ static int open_connection(struct driver_uplink *u, struct base_err *err)
                    ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connect")
                    : rc;
 
-    base_arena_init(&u->prepared_arena);
-    u->pid = getpid();
-    u->connection_count++;
+    base_arena_init(&p->prepared_arena);
+    p->pid = getpid();
+    p->connection_count++;
     return BASE_OK;
 }
 
-bool driver_uplink_fail_over(struct driver_uplink *u, int rc, size_t first_host)
+bool driver_pipeline_fail_over(struct driver_pipeline *p, int rc, size_t first_host)
 {
-    if (rc == BASE_OK || rc == BASE_E_INTERRUPTED || u->location->endpoint_count == 1)
+    if (rc == BASE_OK || rc == BASE_E_INTERRUPTED || p->location->endpoint_count == 1)
         return false;
 
     /* Even these errors can be the node's own, because its schema may be behind. Once all hosts
      * have agreed, a table that stays paused must not cost new connections in every pass. */
     const bool blames_request =
-        driver_uplink_is_open(u) &&
+        driver_pipeline_is_open(p) &&
         (rc == BASE_E_INVALID || rc == BASE_E_NOTFOUND || rc == BASE_E_UNAUTHORIZED);
-    if (blames_request && base_uuid_equal(u->refused_version, u->schema_version))
+    if (blames_request && base_uuid_equal(p->refused_version, p->schema_version))
         return false;
 
-    driver_uplink_close(u);
-    const bool has_next = ++u->host - first_host < u->location->endpoint_count;
+    driver_pipeline_close(p);
+    const bool has_next = ++p->host - first_host < p->location->endpoint_count;
     if (blames_request && !has_next)
-        u->refused_version = u->schema_version;
+        p->refused_version = p->schema_version;
     return has_next;
 }
 
 /* Returns the outcome of a request for which the driver has returned `rc`. A failure of the server
  * or of a replica's disk is UNAVAILABLE, so that no caller blames the request for it. */
-static int end_request(struct driver_uplink *u, int rc, const struct driver_reply *reply,
+static int end_request(struct driver_pipeline *p, int rc, const struct driver_reply *reply,
                        struct base_err *err)
 {
     if (rc != BASE_OK)
-        driver_uplink_close(u);
+        driver_pipeline_close(p);
     if (rc != BASE_OK || !reply->is_error)
         return rc;
 
@@ -134,52 +134,52 @@ static int end_request(struct driver_uplink *u, int rc, const struct driver_repl
     return base_err_set(err, rc, "%s", cause.text);
 }
 
-int driver_uplink_query(struct driver_uplink *u, struct base_arena *arena,
-                        const struct cql_query *query, struct driver_reply *reply,
-                        struct base_err *err)
+int driver_pipeline_query(struct driver_pipeline *p, struct base_arena *arena,
+                          const struct cql_query *query, struct driver_reply *reply,
+                          struct base_err *err)
 {
     size_t size = query->text.len;
     for (size_t i = 0; i < query->options.value_count; i++)
         size += query->options.values[i].bytes.len;
 
-    BASE_ASSERT(driver_uplink_is_open(u));
-    u->connection.config.request_timeout_ms = get_timeout_ms(u, size);
-    return end_request(u, driver_query(&u->connection, arena, query, false, reply, err), reply,
+    BASE_ASSERT(driver_pipeline_is_open(p));
+    p->connection.config.request_timeout_ms = get_timeout_ms(p, size);
+    return end_request(p, driver_query(&p->connection, arena, query, false, reply, err), reply,
                        err);
 }
 
-static int read_state(struct driver_uplink *u, struct base_arena *arena, struct base_err *err)
+static int read_state(struct driver_pipeline *p, struct base_arena *arena, struct base_err *err)
 {
     const struct cql_query query = {
         .text = BASE_SLICE_LIT("SELECT schema_version, toTimestamp(now()) AS t FROM system.local"),
         .options = {.consistency = BASE_CL_ONE, .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct driver_reply reply;
     struct cql_value cells[2];
-    BASE_TRY(driver_uplink_query(u, arena, &query, &reply, err));
+    BASE_TRY(driver_pipeline_query(p, arena, &query, &reply, err));
 
     struct base_reader rows = base_reader(reply.result.rows);
     if (reply.result.column_count != 2 || !cql_next_row(&rows, cells, 2) ||
-        cells[0].bytes.len != sizeof u->schema_version.bytes || cells[1].bytes.len != 8 ||
+        cells[0].bytes.len != sizeof p->schema_version.bytes || cells[1].bytes.len != 8 ||
         base_get_be64(cells[1].bytes.data) > (uint64_t)MODEL_EXPIRES_MAX * 1000)
         return base_err_set(err, BASE_E_CORRUPT,
                             "the server did not report its schema version and a valid time");
 
-    memcpy(u->schema_version.bytes, cells[0].bytes.data, sizeof u->schema_version.bytes);
-    u->clock_offset_us = (int64_t)base_get_be64(cells[1].bytes.data) * 1000 - node_get_uptime_us();
+    memcpy(p->schema_version.bytes, cells[0].bytes.data, sizeof p->schema_version.bytes);
+    p->clock_offset_us = (int64_t)base_get_be64(cells[1].bytes.data) * 1000 - node_get_uptime_us();
     return BASE_OK;
 }
 
-int driver_uplink_sync(struct driver_uplink *u, struct base_err *err)
+int driver_pipeline_sync(struct driver_pipeline *p, struct base_err *err)
 {
     struct base_arena arena;
     base_arena_init(&arena);
-    int rc = driver_uplink_is_open(u) ? read_state(u, &arena, err) : BASE_E_CLOSED;
-    u->host += rc == BASE_E_TIMEOUT && !driver_uplink_is_open(u);
+    int rc = driver_pipeline_is_open(p) ? read_state(p, &arena, err) : BASE_E_CLOSED;
+    p->host += rc == BASE_E_TIMEOUT && !driver_pipeline_is_open(p);
 
     /* A router may have dropped the connection while it was idle. */
-    if (!driver_uplink_is_open(u) && rc != BASE_E_INTERRUPTED &&
-        (rc = open_connection(u, err)) == BASE_OK)
-        rc = read_state(u, &arena, err);
+    if (!driver_pipeline_is_open(p) && rc != BASE_E_INTERRUPTED &&
+        (rc = open_connection(p, err)) == BASE_OK)
+        rc = read_state(p, &arena, err);
     base_arena_fini(&arena);
     return rc;
 }
@@ -187,7 +187,7 @@ int driver_uplink_sync(struct driver_uplink *u, struct base_err *err)
 /* Writes. */
 
 struct write_request {
-    struct driver_uplink *uplink;
+    struct driver_pipeline *pipeline;
     int consistency;
     bool is_refused;
     struct base_buf *faults; /* may be NULL */
@@ -204,22 +204,22 @@ struct write_request {
 static int bind_statement(struct write_request *w, const struct driveri_statement *s,
                           struct cql_batch_statement *out, struct base_err *err)
 {
-    struct driver_uplink *u = w->uplink;
+    struct driver_pipeline *p = w->pipeline;
     const struct base_slice text = base_buf_view(&s->text);
-    struct driveri_uplink_statement *found = u->prepared;
+    struct driveri_pipeline_statement *found = p->prepared;
     while (found && !base_slice_equal(found->text, text))
         found = found->next;
 
     if (!found) {
         struct driver_reply reply;
         BASE_TRY(end_request(
-            u, driver_prepare(&u->connection, &u->prepared_arena, text, &reply, err), &reply, err));
-        found = base_arena_alloc(&u->prepared_arena, sizeof *found);
-        if (!found || base_arena_copy(&u->prepared_arena, text, &found->text) != BASE_OK)
+            p, driver_prepare(&p->connection, &p->prepared_arena, text, &reply, err), &reply, err));
+        found = base_arena_alloc(&p->prepared_arena, sizeof *found);
+        if (!found || base_arena_copy(&p->prepared_arena, text, &found->text) != BASE_OK)
             return base_err_no_memory(err, "write");
         found->id = reply.result.prepared.id;
-        found->next = u->prepared;
-        u->prepared = found;
+        found->next = p->prepared;
+        p->prepared = found;
     }
 
     struct cql_value *values = base_arena_alloc(&w->arena, (s->count + 1) * sizeof *values);
@@ -253,11 +253,11 @@ static int end_batch(struct write_request *w, const struct cql_batch_request *ba
                      const struct driver_reply *reply, struct base_err *err)
 {
     if (reply->is_error && reply->error.code == CQL_ERROR_UNPREPARED) {
-        forget_prepared(w->uplink);
+        forget_prepared(w->pipeline);
         return base_err_set(err, BASE_E_STALE, "the server has discarded a prepared statement");
     }
 
-    const int rc = end_request(w->uplink, BASE_OK, reply, err);
+    const int rc = end_request(w->pipeline, BASE_OK, reply, err);
     const bool is_refused = rc == BASE_E_INVALID && reply->error.code == CQL_ERROR_INVALID;
     if (rc != BASE_OK && !(is_refused && w->faults)) {
         w->is_refused = is_refused;
@@ -277,15 +277,15 @@ static int end_batch(struct write_request *w, const struct cql_batch_request *ba
 static int send_batches(struct write_request *w, const struct cql_batch_request *batches,
                         size_t count, size_t size, struct base_err *err)
 {
-    struct driver_uplink *u = w->uplink;
+    struct driver_pipeline *p = w->pipeline;
     struct driver_reply *replies = base_arena_alloc(&w->arena, (count + 1) * sizeof *replies);
     if (!replies)
         return base_err_no_memory(err, "write");
 
-    u->connection.config.request_timeout_ms = get_timeout_ms(u, size);
-    const int rc = driver_batches(&u->connection, &w->arena, batches, count, replies, err);
+    p->connection.config.request_timeout_ms = get_timeout_ms(p, size);
+    const int rc = driver_batches(&p->connection, &w->arena, batches, count, replies, err);
     if (rc != BASE_OK)
-        return end_request(u, rc, NULL, err);
+        return end_request(p, rc, NULL, err);
 
     for (size_t i = 0; i < count; i++)
         BASE_TRY(end_batch(w, &batches[i], &replies[i], err));
@@ -313,8 +313,8 @@ static int send_statements(struct write_request *w, size_t count, size_t batch_b
         const size_t size = STATEMENT_OVERHEAD + s->bytes.len + 4 * s->count;
         if (w->is_done[i])
             continue;
-        if ((w->is_refused = size > DRIVER_UPLINK_REQUEST_BYTES_MAX))
-            return base_err_set(err, BASE_E_LIMIT, DRIVER_UPLINK_SIZE_MESSAGE);
+        if ((w->is_refused = size > DRIVER_PIPELINE_REQUEST_BYTES_MAX))
+            return base_err_set(err, BASE_E_LIMIT, DRIVER_PIPELINE_SIZE_MESSAGE);
 
         if (i == 0 || w->is_done[i - 1] || s->token != s[-1].token ||
             batch_size + size > (s->group == s[-1].group ? BATCH_BYTES : batch_bytes)) {
@@ -347,8 +347,8 @@ static int send_window(void *ctx, struct driveri_statement *statements, size_t c
     w->is_done = base_arena_zalloc(&w->arena, count * sizeof *w->is_done);
     if (!w->bound || !w->is_done)
         return base_err_no_memory(err, "write");
-    if (w->uplink->prepared_arena.size_bytes > PREPARED_BYTES_MAX)
-        forget_prepared(w->uplink);
+    if (w->pipeline->prepared_arena.size_bytes > PREPARED_BYTES_MAX)
+        forget_prepared(w->pipeline);
     qsort(statements, count, sizeof *statements, compare_statements);
 
     /* An error does not name its row, so each row of a refused batch gets a batch of its own. */
@@ -356,19 +356,19 @@ static int send_window(void *ctx, struct driveri_statement *statements, size_t c
     return send_statements(w, count, 0, err);
 }
 
-int driver_uplink_write(struct driver_uplink *u, struct model_schema *schema,
-                        struct base_slice mutations, int consistency, bool *is_refused,
-                        struct base_buf *faults, struct base_err *err)
+int driver_pipeline_write(struct driver_pipeline *p, struct model_schema *schema,
+                          struct base_slice mutations, int consistency, bool *is_refused,
+                          struct base_buf *faults, struct base_err *err)
 {
-    struct write_request w = {u, consistency, .faults = faults, .end = base_reader(mutations).end};
+    struct write_request w = {p, consistency, .faults = faults, .end = base_reader(mutations).end};
     struct base_reader in = base_reader(mutations);
     int rc = BASE_OK;
-    BASE_ASSERT(driver_uplink_is_open(u));
+    BASE_ASSERT(driver_pipeline_is_open(p));
 
     base_arena_init(&w.arena);
     while (rc == BASE_OK && base_reader_left(&in))
         rc = driveri_translate_mutations(schema, &in, WINDOW_BYTES,
-                                         driver_uplink_get_time_us(u) / 1000000, send_window, &w,
+                                         driver_pipeline_get_time_us(p) / 1000000, send_window, &w,
                                          err);
     base_arena_fini(&w.arena);
     *is_refused = w.is_refused;
