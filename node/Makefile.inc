@@ -123,10 +123,10 @@ libnode_la_SOURCES = \
 	node/core/timestamp_floors.c \
 	node/core/types.h \
 	node/core/versions.c \
-	node/guarded/guards.c \
-	node/guarded/read_values.c \
-	node/guarded/read_values.h \
-	node/guarded/state.h \
+	node/conditional/preconditions.c \
+	node/conditional/read_values.c \
+	node/conditional/read_values.h \
+	node/conditional/state.h \
 	node/ipc/call.c \
 	node/ipc/call.h \
 	node/ipc/channel.c \
@@ -143,13 +143,13 @@ libnode_la_SOURCES = \
 	node/os/executor.c \
 	node/os/file_cache.c \
 	node/os/file_cache.h \
-	node/os/guarded_fs.c \
-	node/os/guarded_fs.h \
 	node/os/host.h \
 	node/os/latch.c \
 	node/os/latch.h \
 	node/os/memory.c \
 	node/os/os.h \
+	node/os/owner_fs.c \
+	node/os/owner_fs.h \
 	node/os/pager.c \
 	node/os/paths.c \
 	node/os/permissions.c \
@@ -267,7 +267,7 @@ EXTRA_DIST += \
 	node/backend/README.md \
 	node/buffer/README.md \
 	node/checked/README.md \
-	node/guarded/README.md \
+	node/conditional/README.md \
 	node/relay/README.md \
 	node/outbox/README.md \
 	node/serial/README.md \

@@ -313,7 +313,7 @@ BASE_MUST int node_write(struct node_session *session, const struct model_table 
  * returns CONFLICT unless all that the transaction has read in their partitions still holds.
  *
  * Over cassandra://, only a mutation that assigns a column which
- * node_txn_note_values() has noted is guarded: node_txn_apply() returns CONFLICT unless the row
+ * node_txn_note_values() has noted is conditional: node_txn_apply() returns CONFLICT unless the row
  * still has all its noted values. Returns INVALID if the transaction would then have to write
  * several partitions, or if the noted values have exceeded their limit. */
 BASE_MUST int node_write_rows(struct node_session *session, const struct model_table *table,

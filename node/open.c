@@ -90,7 +90,7 @@ static int acquire_directory(struct node *node, struct base_err *err)
 /* Initializes the node's file system, clocks, random numbers, CQL limits and locks. */
 static void init_node_fields(struct node *node)
 {
-    node->fs = &node->guard.fs;
+    node->fs = &node->owner_fs.fs;
     nodei_clocks_init(node);
     node->shared_state = &node->own_shared_state;
     node->random = node_real_random();

@@ -285,7 +285,7 @@ void nodei_release_ownership(struct node *node)
     /* Force attached processes to contact the next owner, which may use different shared memory. */
     if (owned)
         atomic_store(&node->shared_state->schema_epoch, NODEI_EPOCH_UNKNOWN);
-    nodei_guarded_fs_disarm(&node->guard);
+    nodei_owner_fs_disarm(&node->owner_fs);
     nodei_dirlock_release(node->lock_fd);
     node->lock_fd = -1;
 }
@@ -427,9 +427,9 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     base_err_clear(err); /* An earlier attempt may have found the directory locked. */
     int rc = check_no_untrusted_options(node, err);
     if (rc == BASE_OK && !node->temporary) /* nobody else uses the path of a temporary directory */
-        rc = nodei_guarded_fs_arm(&node->guard, node->lock_fd, err);
+        rc = nodei_owner_fs_arm(&node->owner_fs, node->lock_fd, err);
     if (rc == BASE_OK && node->settings.is_cluster_member)
-        nodei_reserve_open(&node->guard.reserve, node->dir);
+        nodei_reserve_open(&node->owner_fs.reserve, node->dir);
 
     const bool is_counter_new = node->shared_state == &node->own_shared_state;
     if (rc == BASE_OK)

@@ -1,11 +1,11 @@
 /* The resolution of table names in `ringlet sql` (docs/decisions/0154).
  *
  * KEYSPACE.TABLE needs an attached database for the keyspace, and SQLite seeks an unqualified name
- * in all attached databases, in the order of their attachment. The guard (NODE_GUARD_SCHEMA) ends
+ * in all attached databases, in the order of their attachment. The barrier (NODE_BARRIER_SCHEMA) ends
  * that search. It has an unusable view for each table of another keyspace.
  *
  * Invariants:
- *  1. The connection's own keyspace precedes the guard, and the guard precedes every other keyspace
+ *  1. The connection's own keyspace precedes the barrier, and the barrier precedes every other keyspace
  *     that this file has attached.
  *  2. Those keyspaces have no imported table without its view, and no statement drops a view. */
 #include <stdarg.h>
@@ -40,9 +40,9 @@ static int attach(struct cli_sql *sql, const char *schema, struct base_err *err)
                                                 : run(sql, err, "ATTACH ':memory:' AS %Q", schema);
 }
 
-static bool is_guarded(const struct cli_sql *sql, const char *keyspace)
+static bool is_hidden(const struct cli_sql *sql, const char *keyspace)
 {
-    FOREACH_STRING (name, sql->guarded)
+    FOREACH_STRING (name, sql->hidden)
         if (strcmp(name, keyspace) == 0)
             return true;
     return false;
@@ -54,12 +54,12 @@ static bool is_own(const struct cli_sql *sql, const char *keyspace)
 }
 
 /* Hides the tables of another keyspace from unqualified names. */
-static int guard_keyspace(struct cli_sql *sql, const char *keyspace, struct base_err *err)
+static int hide_keyspace(struct cli_sql *sql, const char *keyspace, struct base_err *err)
 {
     struct base_buf tables = {.len_max = 1 << 20};
     char query[256];
-    if (!is_guarded(sql, keyspace) &&
-        base_buf_put(&sql->guarded, keyspace, strlen(keyspace) + 1) != BASE_OK)
+    if (!is_hidden(sql, keyspace) &&
+        base_buf_put(&sql->hidden, keyspace, strlen(keyspace) + 1) != BASE_OK)
         return base_err_no_memory(err, NULL);
 
     sqlite3_snprintf(sizeof query, query,
@@ -71,7 +71,7 @@ static int guard_keyspace(struct cli_sql *sql, const char *keyspace, struct base
             rc = run(sql, err,
                      "CREATE VIEW IF NOT EXISTS \"%w\".\"%w\" AS SELECT * FROM "
                      "\"%w (use KEYSPACE.TABLE for another)\"",
-                     NODE_GUARD_SCHEMA, table, table);
+                     NODE_BARRIER_SCHEMA, table, table);
     base_buf_fini(&tables);
     return rc;
 }
@@ -93,14 +93,14 @@ static int refuse_namesake(struct cli_sql *sql, const char *keyspace, struct bas
     return rc;
 }
 
-int cli_sql_attach_guard(struct cli_sql *sql, struct base_err *err)
+int cli_sql_attach_barrier(struct cli_sql *sql, struct base_err *err)
 {
     if (sql->own_keyspace) /* a later statement may create it */
         BASE_TRY(attach(sql, sql->own_keyspace, err));
-    return attach(sql, NODE_GUARD_SCHEMA, err);
+    return attach(sql, NODE_BARRIER_SCHEMA, err);
 }
 
-int cli_sql_guard_imports(struct cli_sql *sql, struct base_err *err)
+int cli_sql_hide_imports(struct cli_sql *sql, struct base_err *err)
 {
     struct base_buf names = {.len_max = 1 << 20};
     int rc = cli_sql_query(sql,
@@ -111,21 +111,21 @@ int cli_sql_guard_imports(struct cli_sql *sql, struct base_err *err)
     FOREACH_STRING (name, names)
         if (rc == BASE_OK && (rc = refuse_namesake(sql, name, err)) == BASE_OK &&
             !is_own(sql, name))
-            rc = guard_keyspace(sql, name, err);
+            rc = hide_keyspace(sql, name, err);
     base_buf_fini(&names);
     return rc;
 }
 
 static int import_keyspace(struct cli_sql *sql, const char *keyspace, struct base_err *err)
 {
-    const bool needs_guard = is_guarded(sql, keyspace) ||
-                             (!is_own(sql, keyspace) && !sqlite3_db_filename(sql->db, keyspace));
-    if (needs_guard)
-        BASE_TRY(cli_sql_attach_guard(sql, err));
+    const bool needs_barrier = is_hidden(sql, keyspace) ||
+                               (!is_own(sql, keyspace) && !sqlite3_db_filename(sql->db, keyspace));
+    if (needs_barrier)
+        BASE_TRY(cli_sql_attach_barrier(sql, err));
 
     BASE_TRY(run(sql, err, "SELECT ringlet_import(%Q)", keyspace));
     BASE_TRY(refuse_namesake(sql, keyspace, err));
-    return needs_guard ? guard_keyspace(sql, keyspace, err) : BASE_OK;
+    return needs_barrier ? hide_keyspace(sql, keyspace, err) : BASE_OK;
 }
 
 int cli_sql_use_keyspace(struct cli_sql *sql, struct base_err *err)
@@ -153,12 +153,12 @@ int cli_sql_import_referenced(struct cli_sql *sql, const char *text, struct base
 
 bool cli_sql_detach_others(struct cli_sql *sql)
 {
-    FOREACH_STRING (name, sql->guarded)
+    FOREACH_STRING (name, sql->hidden)
         if (run(sql, NULL, "DETACH %Q", name) != BASE_OK)
             return false;
 
-    base_buf_reset(&sql->guarded);
-    return run(sql, NULL, "DETACH %Q", NODE_GUARD_SCHEMA) == BASE_OK;
+    base_buf_reset(&sql->hidden);
+    return run(sql, NULL, "DETACH %Q", NODE_BARRIER_SCHEMA) == BASE_OK;
 }
 
 int cli_sql_authorize(void *ctx, int action, const char *name, const char *argument,
@@ -178,10 +178,10 @@ int cli_sql_authorize(void *ctx, int action, const char *name, const char *argum
     if (action == SQLITE_ALTER_TABLE)
         schema = name;
     if ((action == SQLITE_DROP_VTABLE || action == SQLITE_ALTER_TABLE) &&
-        (is_own(sql, schema) || is_guarded(sql, schema))) {
+        (is_own(sql, schema) || is_hidden(sql, schema))) {
         sql->is_definition_refused = true;
         return SQLITE_DENY;
     }
-    return action == SQLITE_DROP_VIEW && strcmp(schema, NODE_GUARD_SCHEMA) == 0 ? SQLITE_DENY
-                                                                                : SQLITE_OK;
+    return action == SQLITE_DROP_VIEW && strcmp(schema, NODE_BARRIER_SCHEMA) == 0 ? SQLITE_DENY
+                                                                                  : SQLITE_OK;
 }

@@ -69,7 +69,7 @@ static int import_keyspaces(struct cli_sql *sql, const char *text, struct base_e
 {
     char store[PATH_MAX];
     const int rc = cli_sql_import_referenced(sql, text, err);
-    return sql->database_file && !sqlite3_db_filename(sql->db, NODE_GUARD_SCHEMA) &&
+    return sql->database_file && !sqlite3_db_filename(sql->db, NODE_BARRIER_SCHEMA) &&
                    !find_store(sqlite3_db_filename(sql->db, "main"), store)
                ? BASE_OK
                : rc;
@@ -219,17 +219,17 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
         rc = command_len ? prepare_table_list(sql, &statement, err)
                          : prepare_statement(sql, rest, &statement, &rest, err);
 
-        const bool guards = sql->has_import && (sql->is_replicated || sql->keyspace);
-        if (rc == BASE_OK && guards)
-            rc = cli_sql_attach_guard(sql, err);
+        const bool needs_barrier = sql->has_import && (sql->is_replicated || sql->keyspace);
+        if (rc == BASE_OK && needs_barrier)
+            rc = cli_sql_attach_barrier(sql, err);
         if (rc == BASE_OK && statement) {
             cli_sql_progress_begin(sql);
             rc = cli_sql_run_and_print(sql, statement, err);
             cli_sql_progress_end();
             fflush(stdout); /* --timeout may end the process during the next statement */
         }
-        if (rc == BASE_OK && guards)
-            rc = cli_sql_guard_imports(sql, err);
+        if (rc == BASE_OK && needs_barrier)
+            rc = cli_sql_hide_imports(sql, err);
 
         if (rc == BASE_OK && statement && !sqlite3_stmt_readonly(statement) &&
             sqlite3_strlike("%create%table%", sqlite3_sql(statement), 0) == 0)
@@ -514,7 +514,7 @@ static int choose_keyspace(struct cli_sql *sql, struct base_err *err)
 int cli_sql(const struct cli_options *options, const struct cli_command *command, int argc,
             char **argv)
 {
-    struct cli_sql sql = {.guarded.len_max = 1 << 20,
+    struct cli_sql sql = {.hidden.len_max = 1 << 20,
                           .json = options->json,
                           .colours = isatty(STDOUT_FILENO) && !options->json};
     struct arguments a = {0};
@@ -547,6 +547,6 @@ int cli_sql(const struct cli_options *options, const struct cli_command *command
     if (rc != BASE_OK && sql.json)
         cli_sql_print_error(&sql, &err);
     sqlite3_close(sql.db);
-    base_buf_fini(&sql.guarded);
+    base_buf_fini(&sql.hidden);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

@@ -19,7 +19,7 @@ struct cli_sql {
     /* The keyspace that is imported for unqualified names. It is NULL for a replicated database,
      * which has those tables already. */
     const char *own_keyspace;
-    struct base_buf guarded;    /* the other imported keyspaces, each followed by a NUL */
+    struct base_buf hidden;     /* the other imported keyspaces, each followed by a NUL */
     bool is_preparing;          /* SQLite is compiling a user's statement */
     bool has_action;            /* the authorizer was called for that statement */
     bool has_import;            /* that statement calls ringlet_import() */
@@ -59,8 +59,8 @@ void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err);
 BASE_MUST int cli_sql_use_keyspace(struct cli_sql *sql, struct base_err *err);
 /* These two enclose a statement that calls ringlet_import(), and make the tables of other keyspaces
  * available only as KEYSPACE.TABLE. */
-BASE_MUST int cli_sql_attach_guard(struct cli_sql *sql, struct base_err *err);
-BASE_MUST int cli_sql_guard_imports(struct cli_sql *sql, struct base_err *err);
+BASE_MUST int cli_sql_attach_barrier(struct cli_sql *sql, struct base_err *err);
+BASE_MUST int cli_sql_hide_imports(struct cli_sql *sql, struct base_err *err);
 /* Imports the connection's keyspace, and every keyspace whose name precedes a dot in `text`. */
 BASE_MUST int cli_sql_import_referenced(struct cli_sql *sql, const char *text,
                                         struct base_err *err);

@@ -46,7 +46,7 @@ static bool measure(struct nodei_stages *work)
         data < 32 * MIB ? at_most(data, 8 * MIB) : at_most(data / 4, 32 * MIB);
     const int64_t spare = 4 * MIB + checkpoint + at_most(data / 16, 1024 * MIB);
     const int64_t target = unflushed + spare;
-    const uint64_t reserved = nodei_reserve_resize(&node->guard.reserve, (uint64_t)target);
+    const uint64_t reserved = nodei_reserve_resize(&node->owner_fs.reserve, (uint64_t)target);
 
     const uint64_t free_bytes = node_posix_fs()->ops->get_free_space(node_posix_fs(), node->dir);
     const int64_t headroom =
@@ -65,7 +65,7 @@ static bool measure(struct nodei_stages *work)
     const bool is_short = is_full || headroom < 2 * unflushed;
     if (is_short || (is_first && headroom < (int64_t)data))
         space->short_until_ns = space->measured_ns + SHORTAGE_NS;
-    node->guard.reserve.kept =
+    node->owner_fs.reserve.kept =
         nodei_space_is_short(work) ? (uint64_t)(unflushed + MIB) : UINT64_MAX;
     return is_short;
 }

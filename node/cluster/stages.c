@@ -423,7 +423,7 @@ static void run_meta_ops(struct nodei_worker *worker, struct repl_meta_op *list)
     struct node *node = worker->work->node;
 
     for (struct repl_meta_op *op = list; op; op = op->next) {
-        nodei_reserve_make_room(&node->guard.reserve);
+        nodei_reserve_make_room(&node->owner_fs.reserve);
         switch (op->kind) {
         case REPL_META_APPEND:
         case REPL_META_INSTALL:

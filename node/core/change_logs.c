@@ -36,7 +36,7 @@ static int create_directory(void *ctx, const char *path, struct base_err *err)
     struct stat data;
     if (stat(node->dir, &data) != 0 || (data.st_uid == geteuid() && !(data.st_mode & 0077)))
         return base_fs_mkdir(node->fs, path, err);
-    BASE_TRY(node_guarded_fs_check(&node->guard, err));
+    BASE_TRY(node_owner_fs_check(&node->owner_fs, err));
     return node_create_directory(path, &data, 0700 | (data.st_mode & 0077), err);
 }
 

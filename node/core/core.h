@@ -6,12 +6,12 @@
 #include "node/backend/state.h"
 #include "node/buffer/state.h"
 #include "node/checked/state.h"
+#include "node/conditional/state.h"
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
 #include "node/core/parts.h"
 #include "node/core/progress.h"
-#include "node/guarded/state.h"
-#include "node/os/guarded_fs.h"
+#include "node/os/owner_fs.h"
 #include "node/serial/state.h"
 
 struct base_degraded;
@@ -153,7 +153,7 @@ struct node_session {
     uint64_t chosen_for; /* 1 + nodei_shared_state.is_cluster_member, or 0 to choose again */
     struct nodei_serial_state serial;
     struct nodei_checked_state checked;
-    struct nodei_guarded_state guarded;
+    struct nodei_conditional_state conditional;
 
     enum node_read_scope read_scope;
     const struct node_tracker *tracker; /* may be NULL */

@@ -37,7 +37,7 @@ bool nodei_read_file(const struct node *node, const char *name, void *out, size_
 void nodei_init_process_state(struct node *node)
 {
     node->lock_fd = -1;
-    nodei_guarded_fs_init(&node->guard, node->dir);
+    nodei_owner_fs_init(&node->owner_fs, node->dir);
     node->started = base_clock_mono(node->clock);
     pthread_rwlock_init(&node->owner_lock, NULL);
     pthread_mutex_init(&node->generation_mutex, NULL);
@@ -64,7 +64,7 @@ static int increment_generation(struct node *node, struct base_err *err)
     struct cat_identity next = node->identity;
     next.generation++;
     BASE_TRY(node_executor_start_for_store(node->executor, err));
-    BASE_TRY(node_guarded_fs_check(&node->guard, err));
+    BASE_TRY(node_owner_fs_check(&node->owner_fs, err));
     const int rc = cat_identity_put(node->catalog, &next, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "save the node's generation number");

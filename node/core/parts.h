@@ -6,7 +6,7 @@
  *
  *   configuration  node->dir, node->location, node->settings, node->uses_environment,
  *                  node->password, node->features
- *   ports          node->log, node->fs, node->guard, node->clock, node->store_clock, node->random,
+ *   ports          node->log, node->fs, node->owner_fs, node->clock, node->store_clock, node->random,
  *                  node->executor
  *   role           node->coordinator_only, node->is_secondary, node->is_stopping,
  *                  node->remote_owner
@@ -111,12 +111,12 @@ struct node_table_ref {
 
 /* Totals of the buffered writes that have passed the checks of node/session/write_checks.h. */
 struct node_write_totals {
-    size_t len;             /* the bytes of the transaction's buffer that these totals cover */
-    size_t partition_count; /* distinct partitions; counted only if a limit may apply */
-    size_t checked_count;   /* writes that are known to need a checked commit */
-    int consistency;        /* the level at which availability was checked */
-    bool transactional;     /* a transactional table is written */
-    size_t guard_count;     /* mutations that the commit writes under a condition */
+    size_t len;                /* the bytes of the transaction's buffer that these totals cover */
+    size_t partition_count;    /* distinct partitions; counted only if a limit may apply */
+    size_t checked_count;      /* writes that are known to need a checked commit */
+    int consistency;           /* the level at which availability was checked */
+    bool transactional;        /* a transactional table is written */
+    size_t precondition_count; /* mutations that the commit writes under a condition */
     /* The native protocol's batch, maintained by node_backend.check_batch: */
     bool multi_partition;
     size_t statement_count;

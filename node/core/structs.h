@@ -218,11 +218,11 @@ struct node {
     bool is_secondary;
 
     /* The members from here on belong to one process. A forked child zeroes them. */
-    atomic_bool is_stopping;      /* the node is being closed, so long commands must end */
-    atomic_bool must_reconnect;   /* a forked client has not reached its cluster yet */
-    int lock_fd;                  /* holds the directory's lock, or is -1 */
-    struct node_guarded_fs guard; /* implements `fs`; armed while this process owns `dir` */
-    struct node_cluster *cluster; /* NULL if standalone or if `foreign` is set */
+    atomic_bool is_stopping;       /* the node is being closed, so long commands must end */
+    atomic_bool must_reconnect;    /* a forked client has not reached its cluster yet */
+    int lock_fd;                   /* holds the directory's lock, or is -1 */
+    struct node_owner_fs owner_fs; /* implements `fs`; armed while this process owns `dir` */
+    struct node_cluster *cluster;  /* NULL if standalone or if `foreign` is set */
     struct base_executor *executor;
     struct cat_catalog *catalog;
     struct lsm_store *store;

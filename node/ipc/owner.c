@@ -517,7 +517,7 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int dir;
-    BASE_TRY(node_guarded_fs_check(&sharing->node->guard, err));
+    BASE_TRY(node_owner_fs_check(&sharing->node->owner_fs, err));
     BASE_TRY(node_open_directory(sharing->node->dir, O_RDONLY, &dir, err));
 
     /* The directory's own path may not fit into the 107 bytes of an address. */

@@ -105,7 +105,7 @@ bool node_dirlock_is_daemon_waiting(const char *dir);
 BASE_MUST int node_create_directory(const char *path, const struct stat *like, mode_t mode,
                                     struct base_err *err);
 
-/* The guard that keeps an owner out of a directory that has replaced its own (guarded_fs.h). */
+/* The file system that keeps an owner out of a directory that has replaced its own (owner_fs.h). */
 
 struct node_reserve { /* reserve.h */
     pthread_mutex_t mutex;
@@ -114,7 +114,7 @@ struct node_reserve { /* reserve.h */
     _Atomic uint64_t size, kept;
 };
 
-struct node_guarded_fs {
+struct node_owner_fs {
     struct base_fs fs; /* node_posix_fs() with the check; it is thread-safe */
     const char *dir;
     atomic_bool is_armed;
@@ -123,12 +123,12 @@ struct node_guarded_fs {
     struct node_reserve reserve; /* what `fs` draws on if the disk is full */
 };
 
-/* Returns IO if the guard is armed and the directory is no longer the locked one. Call it before
- * changing the directory by other means than guard->fs. */
-BASE_MUST int node_guarded_fs_check(const struct node_guarded_fs *guard, struct base_err *err);
+/* Returns IO if the file system is armed and the directory is no longer the locked one. Call it before
+ * changing the directory by other means than owner_fs->fs. */
+BASE_MUST int node_owner_fs_check(const struct node_owner_fs *owner_fs, struct base_err *err);
 /* Calls node_remove_tree() after the check. */
-BASE_MUST int node_guarded_fs_remove_tree(const struct node_guarded_fs *guard, const char *path,
-                                          struct base_err *err);
+BASE_MUST int node_owner_fs_remove_tree(const struct node_owner_fs *owner_fs, const char *path,
+                                        struct base_err *err);
 
 /* Returns the microseconds since the kernel booted, including the time for which the machine was
  * suspended. Setting the wall clock does not affect it. */

@@ -1,7 +1,7 @@
 /* Disk space that a member sets aside for the work that frees a full disk (docs/decisions/0141).
  *
  * The space is allocated to the file DIR/reserve, which has no contents. An operation of the
- * guarded file system that finds the disk full shrinks that file a little and is repeated, so
+ * owner's file system that finds the disk full shrinks that file a little and is repeated, so
  * another program has almost no chance to take the space. A file system that cannot allocate space
  * in advance leaves the reserve empty. All functions but the first three are thread-safe. */
 #ifndef NODE_OS_RESERVE_H
@@ -20,7 +20,7 @@ void nodei_reserve_close(struct node_reserve *reserve);
 uint64_t nodei_reserve_resize(struct node_reserve *reserve, uint64_t target);
 /* Returns some space to the file system. Returns false if there is none. `reserve` may be NULL. */
 bool nodei_reserve_draw(struct node_reserve *reserve);
-/* Draws once if the disk is full, for a small write that bypasses the guarded file system. */
+/* Draws once if the disk is full, for a small write that bypasses the owner's file system. */
 void nodei_reserve_make_room(struct node_reserve *reserve);
 
 /* Makes the writes to a file of node_posix_fs() draw on the reserve, which must outlive it. */

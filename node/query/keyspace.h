@@ -6,7 +6,7 @@
 
 /* If a database is attached under this name, the extension seeks no unqualified name in those that
  * follow it. */
-#define NODE_GUARD_SCHEMA "<this keyspace>"
+#define NODE_BARRIER_SCHEMA "<this keyspace>"
 
 struct node_location;
 struct node_session;

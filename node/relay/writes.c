@@ -40,7 +40,7 @@ static int require_writes(struct nodei_relayed *r, struct base_slice mutations, 
 }
 
 /* Checks the consistency level of a write against the guardrails. */
-static int guard_level(struct cql_exec *exec, int consistency, bool is_serial, bool local_serial)
+static int check_level(struct cql_exec *exec, int consistency, bool is_serial, bool local_serial)
 {
     exec->consistency = consistency;
     exec->serial_consistency = local_serial ? BASE_CL_LOCAL_SERIAL : BASE_CL_SERIAL;
@@ -99,7 +99,7 @@ static enum cql_progress start_write(struct cql_exec *exec)
     struct base_buf bytes;
 
     base_buf_init_shared(&bytes, SIZE_MAX / 2);
-    exec->rc = guard_level(exec, spec->consistency, spec->condition.len, spec->local_serial);
+    exec->rc = check_level(exec, spec->consistency, spec->condition.len, spec->local_serial);
     if (exec->rc == BASE_OK)
         exec->rc = cql_rebuild_mutations(exec, spec->mutations, !spec->condition.len,
                                          spec->condition.len > 0, &bytes);
@@ -241,7 +241,7 @@ static int rebuild_mutations(struct cql_exec *exec, struct transaction *t)
     struct model_transaction *spec = &t->port.spec;
     struct base_buf bytes;
 
-    BASE_TRY(guard_level(exec, spec->consistency, true, spec->local_serial));
+    BASE_TRY(check_level(exec, spec->consistency, true, spec->local_serial));
     base_buf_init_in_arena(&bytes, exec->arena, SIZE_MAX / 2);
     BASE_TRY(cql_rebuild_mutations(exec, t->served.mutations, false,
                                    t->served.mutation_count - spec->kept_count, &bytes));

@@ -107,7 +107,7 @@ void nodei_choose_protocol(struct node_session *session)
     bool has_old_reads = false;
 
     if (node_is_cql_only(node)) {
-        session->owner_protocol = &nodei_protocol_guarded;
+        session->owner_protocol = &nodei_protocol_conditional;
     } else if (is_member || node->coordinator_only || node->settings.is_cluster_member) {
         session->owner_protocol = &nodei_protocol_checked;
         has_old_reads = session->serial.txn_state != NULL;

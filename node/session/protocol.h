@@ -36,9 +36,9 @@ struct nodei_protocol {
     void (*end)(struct node_session *session);
 };
 
-extern const struct nodei_protocol nodei_protocol_serial;  /* a standalone store */
-extern const struct nodei_protocol nodei_protocol_checked; /* a Ringlet cluster */
-extern const struct nodei_protocol nodei_protocol_guarded; /* cassandra:// */
+extern const struct nodei_protocol nodei_protocol_serial;      /* a standalone store */
+extern const struct nodei_protocol nodei_protocol_checked;     /* a Ringlet cluster */
+extern const struct nodei_protocol nodei_protocol_conditional; /* cassandra:// */
 
 /* Sets session->protocol and session->owner_protocol for the present owner of the data. */
 void nodei_choose_protocol(struct node_session *session);

@@ -3,14 +3,14 @@
  * A conditional INSERT of a single row is one lightweight transaction. Otherwise each row is looked
  * up and buffered, so that a later failure leaves nothing. The commit validates that lookup like
  * any other read (node/serial/isolation.h, node/checked/read_record.h), or else the row gets a
- * guard (node/guarded/guards.c). */
+ * precondition (node/conditional/preconditions.c). */
 #include "node/session/sql_writes.h"
 
 #include "base/consistency.h"
 #include "model/row/condition.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
-#include "node/guarded/read_values.h"
+#include "node/conditional/read_values.h"
 #include "node/session/read.h"
 #include "node/session/session.h"
 

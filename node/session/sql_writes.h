@@ -22,7 +22,7 @@ struct nodei_target {
 void nodei_decode_target(struct base_slice mutations, size_t offset, int64_t now_s,
                          struct nodei_target *out);
 /* Returns CONDITION if a read with these `flags` (enum nodei_read_flag) finds the target of
- * `write`. With NODEI_READ_COMMITTED it then notes the row's values for a guard. */
+ * `write`. With NODEI_READ_COMMITTED it then notes the row's values for a precondition. */
 BASE_MUST int nodei_check_absent(struct node_session *session,
                                  const struct node_write_request *write,
                                  struct nodei_target *target, unsigned flags, struct base_err *err);

@@ -371,7 +371,7 @@ void nodei_txn_fini(struct node_session *session)
     node_txn_end(session);
     node_read_free(session->existence_read);
     nodei_isolation_fini(session);
-    free(session->guarded.guards);
+    free(session->conditional.preconditions);
     free(session->txn.savepoints);
     free(session->txn.given);
     base_buf_fini(&session->txn.buf);

@@ -1,4 +1,4 @@
-"""The workloads of the release test that check guarded updates, masks, index searches and Arrow streams."""
+"""The workloads of the release test that check conditional updates, masks, index searches and Arrow streams."""
 import ctypes
 import errno
 import random

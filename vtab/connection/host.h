@@ -73,12 +73,12 @@ struct vtabi_link {
      * part, how many of them have had xSync in the current attempt to commit, and the number of
      * that attempt. */
     unsigned joined_count, synced_count, sync_round;
-    int savepoint_count;     /* the session has SQLite's savepoints below this level */
-    bool has_updated;        /* xUpdate has been called in this transaction */
-    bool defers_inserts;     /* its only statement leaves the test of new keys to the commit */
-    bool has_nested_write;   /* a function that this statement calls has written too */
-    bool has_cql_write;      /* ringlet_cql may have buffered a write in it */
-    bool has_guarded_insert; /* it is explicit, and COMMIT must test an inserted key again */
+    int savepoint_count;         /* the session has SQLite's savepoints below this level */
+    bool has_updated;            /* xUpdate has been called in this transaction */
+    bool defers_inserts;         /* its only statement leaves the test of new keys to the commit */
+    bool has_nested_write;       /* a function that this statement calls has written too */
+    bool has_cql_write;          /* ringlet_cql may have buffered a write in it */
+    bool has_conditional_insert; /* it is explicit, and COMMIT must test an inserted key again */
     /* In the transaction, a copy has failed; a table has been dropped after that. */
     bool has_failed_copy, must_roll_back;
     /* In the transaction, a table has been dropped; a cluster has refused a RENAME after that. */

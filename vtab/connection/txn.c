@@ -174,7 +174,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         link->sync_round = 1;
         link->savepoint_count = 0;
         link->isolation = NODE_ISOLATION_NONE;
-        link->has_updated = link->has_cql_write = link->has_guarded_insert = false;
+        link->has_updated = link->has_cql_write = link->has_conditional_insert = false;
         link->defers_inserts = link->has_nested_write = false;
         node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
                                                    ? NODE_READS_SEPARATE
@@ -299,9 +299,9 @@ static int check_rebuilds(const struct vtabi_host *host, struct base_err *err)
     return BASE_OK;
 }
 
-/* Over cassandra://, guarded inserts are committed one by one, before the other writes. If the
+/* Over cassandra://, conditional inserts are committed one by one, before the other writes. If the
  * transaction then lost a conflict, they would remain, so it would not be serializable. */
-static int refuse_guards_with_transactional(struct base_err *err)
+static int refuse_conditions_with_transactional(struct base_err *err)
 {
     return base_err_set(
         err, BASE_E_INVALID,
@@ -368,8 +368,8 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int co
             node_txn_get_protection(link->session, NULL) != NODE_PROTECT_VALUES)
             return BASE_OK;
         if (vtabi_txn_has_reads(link))
-            return refuse_guards_with_transactional(err);
-        link->has_guarded_insert = true;
+            return refuse_conditions_with_transactional(err);
+        link->has_conditional_insert = true;
         return BASE_OK;
     }
 
@@ -422,8 +422,8 @@ static int prepare_access(void *arg, const struct model_read *cmd, struct base_e
         return BASE_OK;
     }
 
-    if (link->joined_count && link->has_guarded_insert)
-        return refuse_guards_with_transactional(err);
+    if (link->joined_count && link->has_conditional_insert)
+        return refuse_conditions_with_transactional(err);
     vtabi_txn_end_statement(link);
     BASE_TRY(check_single_store(link, true, err));
 

@@ -393,7 +393,7 @@ static int allow_filtering_function(struct call *call, struct base_err *err)
     /* A prepared statement may have preferred a scan to a plan that needs no permission. If the
      * caller reads tables, expiry could abort it, and is left to the end of the next query. */
     for (const struct vtabi_table *table = host->tables; table; table = table->next)
-        host->has_stale_plans |= table->has_guarded_plan;
+        host->has_stale_plans |= table->has_filtering_plan;
     if (vtabi_is_select_without_table(host->db))
         vtabi_host_expire_plans(host);
     return BASE_OK;

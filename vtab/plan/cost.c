@@ -321,15 +321,15 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     struct estimate e = {
         access,           plan,       info,           .size = {TABLE_ROWS, 1}, .lookups = 1,
         .selectivity = 1, .scale = 1, .best_share = 1};
-    const bool is_refused =
-        plan->kind == VTABI_PLAN_REFUSED || (plan->is_guarded && !table->host->allows_filtering);
+    const bool is_refused = plan->kind == VTABI_PLAN_REFUSED ||
+                            (plan->needs_filtering && !table->host->allows_filtering);
 
     info->estimatedRows = TABLE_ROWS / (1 + plan->filter_count);
     info->estimatedCost =
         is_refused ? VTABI_COST_REFUSABLE : TABLE_ROWS * prices_by_distance[0].scanned_row;
     if (plan->guesses_limit)
-        info->estimatedCost /= 2; /* of the guarded scans of a join, a LIMIT permits only this */
-    table->has_guarded_plan |= plan->is_guarded;
+        info->estimatedCost /= 2; /* of the filtering scans of a join, a LIMIT permits only this */
+    table->has_filtering_plan |= plan->needs_filtering;
     if (is_refused || !access->binding)
         return;
 

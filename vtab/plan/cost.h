@@ -14,9 +14,9 @@
  * most about 1e18. The gaps between the first three costs leave room for several such loops. */
 
 /* The statement names k, search_effort or distance, but the plan has no MATCH, so xFilter always
- * fails. It must lose even to a guarded scan, which may succeed. */
+ * fails. It must lose even to a filtering scan, which may succeed. */
 #define VTABI_COST_WITHOUT_MATCH 1e300
-/* A guarded scan without permission, or VTABI_PLAN_REFUSED. xFilter may fail, so the plan must lose
+/* A filtering scan without permission, or VTABI_PLAN_REFUSED. xFilter may fail, so the plan must lose
  * to every order of the join that reads the table by key or by index. */
 #define VTABI_COST_REFUSABLE 1e240
 /* A table-valued function without its first argument, as SQLite offers it for an arm of an OR.

@@ -182,7 +182,7 @@ static bool choose_index_order(struct planner *p, bool *has_other_terms)
      * permission can run only if it has one. */
     const struct vtabi_limit_note *note = find_limit_note(p->table, p->plan.shape);
     const bool is_likely = note && note->shape ? note->has_limit : is_joined || first->desc;
-    const bool is_required = p->plan.is_guarded && !p->table->host->allows_filtering;
+    const bool is_required = p->plan.needs_filtering && !p->table->host->allows_filtering;
     p->plan.guesses_limit = !is_transactional && (is_likely || is_required);
     return p->plan.guesses_limit;
 }
@@ -213,7 +213,7 @@ void vtabi_consume_index_order(struct planner *p)
         p->ordering_index = NULL;
     info->orderByConsumed = p->ordering_index != NULL;
     p->plan.order_count = p->ordering_index ? (uint8_t)info->nOrderBy : 0;
-    p->plan.is_guarded &= !p->ordering_index || has_other_terms || p->plan.guesses_limit;
+    p->plan.needs_filtering &= !p->ordering_index || has_other_terms || p->plan.guesses_limit;
 }
 
 static bool has_equality_filter(const struct vtabi_plan *plan, int column)

@@ -4,12 +4,12 @@
  * (rules 5 and 6).
  *
  * A binding maps a virtual table's columns to one snapshot of the CQL schema. ringlet_key is the
- * hidden column that holds a row's encoded partition key and clustering key. A plan is a guarded
+ * hidden column that holds a row's encoded partition key and clustering key. A plan is a filtering
  * scan if the query has neither a usable key, an indexed term nor allow_filtering.
  *
  * 1. Planning rejects no query. SQLite also calls xBestIndex with subsets of the terms, such as
  *    each arm of an OR, so a call that lacks the key does not mean that the final plan will. Such a
- *    call gets a guarded scan at a prohibitive cost (cost.h). If SQLite chooses it nevertheless,
+ *    call gets a filtering scan at a prohibitive cost (cost.h). If SQLite chooses it nevertheless,
  *    xFilter decides whether it may run. ringlet_allow_filtering() changes only the cost of a plan,
  *    so that setting also applies to statements that are already prepared.
  * 2. A term is used only if SQLite would compare as the column's type does. A <> term is normally
@@ -536,14 +536,14 @@ static void choose_access_path(struct planner *p)
         return;
     }
 
-    p->plan.is_guarded =
+    p->plan.needs_filtering =
         !p->by_index && !may_scan && !(p->binding && has_equality_on_unusable_index(p));
     vtabi_consume_index_order(p);
     p->plan.is_full_scan = !p->by_index && !p->ordering_index;
-    append_text(p, p->plan.is_guarded                 ? "guarded scan"
+    append_text(p, p->plan.needs_filtering            ? "filtering scan"
                    : p->by_index || p->ordering_index ? "index"
                                                       : "scan");
-    if (p->plan.is_guarded && p->binding)
+    if (p->plan.needs_filtering && p->binding)
         append_missing_columns(p);
     if (p->ordering_index)
         base_buf_addf(&p->text, " order %.*s", BASE_SLICE_ARG(p->ordering_index->name));

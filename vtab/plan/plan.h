@@ -147,7 +147,7 @@ struct vtabi_plan {
      * type has its own collation. The plan compares by type, which is wrong if the statement says
      * COLLATE BINARY explicitly, so xFilter checks the statement's text for that. */
     uint64_t binary_arguments;
-    /* In a guarded scan, bit i is set if the query has an equality on partition key column i. */
+    /* In a filtering scan, bit i is set if the query has an equality on partition key column i. */
     uint64_t restricted_keys;
     bool is_unconstrained; /* there are no terms, so the plan is a scan whatever the key is */
     bool is_full_scan;     /* a SCAN plan uses no index */
@@ -155,7 +155,7 @@ struct vtabi_plan {
     unsigned outline_len;
     /* The plan is a full scan that neither the statement nor the table's definition permits.
      * xFilter decides whether it may run. */
-    bool is_guarded;
+    bool needs_filtering;
     /* The estimated rows of the table if the plan leaves a term to a later table of a join, and
      * depends on that estimate. Otherwise 0. */
     uint32_t planned_rows;
@@ -249,7 +249,7 @@ void vtabi_plan_load(const char *idx_str, struct vtabi_plan *plan);
 struct vtabi_plan_history *vtabi_plan_get_history(struct vtabi_host *host,
                                                   const struct vtabi_plan *plan);
 /* Implements xBestIndex. It rejects no valid query: if key columns are missing, it returns a
- * guarded scan with a very high cost. */
+ * filtering scan with a very high cost. */
 int vtabi_best_index(sqlite3_vtab *vtab, sqlite3_index_info *info);
 
 #endif

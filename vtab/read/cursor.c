@@ -296,7 +296,7 @@ static int check_plan_permitted(struct cursor *c, struct base_err *err)
     const bool is_allowed =
         table->host->allows_filtering || (c->plan.planned_rows && table->host->has_stale_plans);
     const bool is_bounded =
-        c->plan.is_guarded && !is_allowed &&
+        c->plan.needs_filtering && !is_allowed &&
         !(c->plan.may_be_minimum && c->plan.is_unconstrained && vtabi_match_extreme_of_plan(c));
     c->visited_rows = 0;
     c->visited_rows_max = is_bounded ? VTABI_SCAN_ROWS_MAX : UINT64_MAX;

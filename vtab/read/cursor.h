@@ -109,7 +109,7 @@ void vtabi_cursor_rewind(struct cursor *c);
  * Returns an error of node_txn_note_values(). */
 BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
 /* Notes the rows that `part` has looked up and passed over before `live`, its next row or its end.
- * An INSERT of such a row is then guarded like an UPDATE. Returns the same errors. */
+ * An INSERT of such a row is then checked like an UPDATE. Returns the same errors. */
 BASE_MUST int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
                                          const struct model_live_row *live, struct base_err *err);
 /* Returns true if the plan names whole primary keys. */

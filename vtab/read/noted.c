@@ -1,4 +1,4 @@
-/* Tells the session what a cursor has read from a cluster, so that it can guard the writes that
+/* Tells the session what a cursor has read from a cluster, so that it can check the writes that
  * depend on it (docs/decisions/0081). Only cassandra:// needs this. */
 #include "vtab/read/cursor.h"
 

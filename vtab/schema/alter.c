@@ -73,7 +73,7 @@ int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const cha
                            schema);
 
     while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW) {
-        if ((schema = copy_text(a, row, 0)) && strcmp(schema, NODE_GUARD_SCHEMA) == 0)
+        if ((schema = copy_text(a, row, 0)) && strcmp(schema, NODE_BARRIER_SCHEMA) == 0)
             break;
         rc = schema ? list_database(a, schema, name, &out) : base_err_no_memory(a->err, NULL);
     }

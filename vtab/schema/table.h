@@ -145,9 +145,9 @@ struct vtabi_table {
      * refreshed, and whether a join was planned since then (vtab/plan/cost.h). */
     uint64_t written_rows, sized_rows;
     bool is_in_join;
-    uint64_t first_plan_id; /* the latest vtabi_plan.first_id */
-    bool has_guarded_plan;  /* the cost of some plan has depended on ringlet_allow_filtering() */
-    int scan_consistency;   /* level of the latest scan, which the writes that follow it inherit */
+    uint64_t first_plan_id;  /* the latest vtabi_plan.first_id */
+    bool has_filtering_plan; /* the cost of some plan has depended on ringlet_allow_filtering() */
+    int scan_consistency;    /* level of the latest scan, which the writes that follow it inherit */
     /* The name of a dropped column that the latest statement has read as NULL, or else NULL. */
     const struct base_slice *dropped_column_read;
     /* Whether an UPDATE ... FROM has started writing since the latest scan, and the rows it has

@@ -1,4 +1,4 @@
-/* A guard around sqlite3_vtab_distinct() (grouping.h).
+/* A safe wrapper of sqlite3_vtab_distinct() (grouping.h).
  *
  * For GROUP BY k ORDER BY k, SQLite 3.40 reports that grouping suffices, and then relies on the
  * rows being sorted. SQLite 3.55 asks for sorted rows. Instead of trusting version numbers, this

@@ -170,7 +170,7 @@ static int sweep_directory(void *ctx, const char *name)
     const int64_t age_s = base_clock_wall_s(node_real_clock()) - st.st_mtime;
     if (llabs(age_s) <= BACKUPI_CHECKPOINT_LEASE_S)
         s->remaining++;
-    else if (node_guarded_fs_remove_tree(&s->node->guard, path, &err) != BASE_OK)
+    else if (node_owner_fs_remove_tree(&s->node->owner_fs, path, &err) != BASE_OK)
         base_logf(s->node->log, BASE_LOG_WARN, "remove an expired checkpoint: %s", err.text);
     return 0;
 }
@@ -490,8 +490,8 @@ int backup_checkpoint_write(struct node *node, const char *id, struct base_json_
 
     free_checkpoint(c);
     if (rc != BASE_OK)
-        (void)!node_guarded_fs_remove_tree(&node->guard, dir,
-                                           NULL); /* otherwise its lease expires */
+        (void)!node_owner_fs_remove_tree(&node->owner_fs, dir,
+                                         NULL); /* otherwise its lease expires */
     backupi_schedule_sweep(node);
     return rc;
 }
@@ -572,7 +572,7 @@ int backup_checkpoint_end(struct node *node, const char *id, struct base_err *er
     pthread_mutex_lock(&node->backups->mutex);
     free_checkpoint(take_pending(node, find_pending(node, id)));
     pthread_mutex_unlock(&node->backups->mutex);
-    return node_guarded_fs_remove_tree(&node->guard, dir, err);
+    return node_owner_fs_remove_tree(&node->owner_fs, dir, err);
 }
 
 int backup_set_last_backup_s(struct node *node, int64_t time_s, struct base_err *err)

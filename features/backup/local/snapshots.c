@@ -105,7 +105,7 @@ const char *backup_table_get_path(const struct node *node, const struct model_ta
 static int make_directory(const struct node *node, const char *path, struct base_err *err)
 {
     struct stat like;
-    BASE_TRY(node_guarded_fs_check(&node->guard, err));
+    BASE_TRY(node_owner_fs_check(&node->owner_fs, err));
     if (stat(node->dir, &like) != 0)
         return base_err_errno(err, "examine", node->dir);
     return node_create_directory(path, &like, 0700 | (like.st_mode & 0077), err);
@@ -114,8 +114,8 @@ static int make_directory(const struct node *node, const char *path, struct base
 static int remove_scratch(const struct node *node, struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
-    return node_guarded_fs_remove_tree(&node->guard,
-                                       backupi_join_path(path, node->dir, SCRATCH_DIR), err);
+    return node_owner_fs_remove_tree(&node->owner_fs,
+                                     backupi_join_path(path, node->dir, SCRATCH_DIR), err);
 }
 
 static int make_scratch(const struct node *node, struct base_err *err)
@@ -383,7 +383,7 @@ static int publish_ready_snapshots(struct node *node, struct base_err *err)
     const int rc = visit_directory(&scan, node->dir, READY_DIR, publish_snapshot);
     free(scan.files);
     backupi_join_path(path, node->dir, READY_DIR);
-    return rc == BASE_OK ? node_guarded_fs_remove_tree(&node->guard, path, err) : rc;
+    return rc == BASE_OK ? node_owner_fs_remove_tree(&node->owner_fs, path, err) : rc;
 }
 
 /* One table of a new snapshot. */

@@ -36,14 +36,14 @@ REFUSAL = re.compile("|".join([
 # SQLite does not show that a number with a COLLATE is a literal, so a time cannot be compared with it by <> or IS.
 COLLATED_NUMBER = re.compile(r"[ (]-?[\d.e]+ COLLATE")
 UNTYPED_REFUSAL = "could compare this value without the column's type"
-UNGUARDABLE = "ringlet_last_write_wins"  # The remedy for a transaction that CQL cannot guard.
+UNCHECKABLE = "ringlet_last_write_wins"  # The remedy for a transaction that CQL cannot check.
 FAILED_COPY_REFUSAL = "a copy had failed"  # A transaction has dropped a table after a failed write (decision 115).
 # The further refusals with CQL only. Any other backend fails the run with them.
 FOREIGN_REFUSAL = re.compile("|".join([
     "also SET ringlet_ttl",  # The expiry of a row without values is unknown.
     "batch_size_fail_threshold",  # A write of many rows with long keys exceeds the server's limit.
     "only the scale of a decimal key",  # Cassandra would keep the old one.
-    UNGUARDABLE,
+    UNCHECKABLE,
 ]))
 # The errors that the reference may report. Any other means that the generator wrote an invalid statement.
 EXPECTED_ERROR = re.compile("constraint failed|user-defined function raised|rejected value|"
@@ -266,15 +266,15 @@ class Harness:
             raise Difference("success", *(error or "succeeded" for error in errors))
 
     def run_on_ringlet(self, step):
-        """Every backend runs with its default settings, except that CQL can guard only one partition. With CQL only,
-        most transactions therefore turn the guards off, and a single statement does so after it has been refused."""
+        """Every backend runs with its default settings, except that CQL can check only one partition. With CQL only,
+        most transactions therefore turn the checks off, and a single statement does so after it has been refused."""
         index, text = step.connection, self.backend.localize(step.ringlet)
         if self.in_transaction(index) or not self.backend.is_foreign:
             return self.ringlet.execute(index, text, step.parameters)
         for last_write_wins in text == "BEGIN" or text.startswith("SAVEPOINT"), True:
             self.ringlet.execute(index, f"SELECT ringlet_last_write_wins({last_write_wins:d})", {})
             actual, error = self.ringlet.execute(index, text, step.parameters)
-            if UNGUARDABLE not in (error or ""):
+            if UNCHECKABLE not in (error or ""):
                 break
         return actual, error
 
@@ -295,7 +295,7 @@ class Harness:
                                                 self.drops_after_failure and FAILED_COPY_REFUSAL in error or
                                                 self.backend.is_foreign and FOREIGN_REFUSAL.search(error)):
             statistics["refused"] += 1
-            statistics["refused by a guard"] += UNGUARDABLE in error
+            statistics["refused by a precondition"] += UNCHECKABLE in error
             if step.ringlet == "RELEASE outermost":  # SQLite stays in a transaction after it has failed.
                 self.ringlet.execute(index, "ROLLBACK", {})
             if step.ringlet in ("COMMIT", "RELEASE outermost"):

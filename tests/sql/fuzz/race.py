@@ -16,12 +16,12 @@ HIT = "hit(p * 2 + c)"
 READ = f"SELECT n, w FROM race WHERE {ROW}"
 WRITE_BACK = f"UPDATE race SET n = iif({HIT}, (:seen * 2 + {{x}}) % 1000, 0) WHERE {ROW} AND :seen IS NOT NULL"
 UPSERT = "REPLACE INTO race(p, c, n) VALUES ({p}, {c}, (coalesce(:seen, 0) * 2 + {x}) % 1000)"
-GUARDED = [f"UPDATE race SET n = iif({HIT}, (n * 3 + {{x}}) % 1000, 0) WHERE {{rows}}",
+CONDITIONAL = [f"UPDATE race SET n = iif({HIT}, (n * 3 + {{x}}) % 1000, 0) WHERE {{rows}}",
            f"UPDATE race SET w = iif({HIT}, {{x}}, 0) WHERE {{rows}} AND w IS NULL",
            f"UPDATE race SET w = iif({HIT}, NULL, 0) WHERE {{rows}} AND w >= 0",
            f"UPDATE race SET ttl = iif({HIT}, {{x}} * 10000, 0) WHERE {{rows}}",
            "INSERT OR IGNORE INTO race(p, c, n) VALUES ({p}, {c}, {x})"]
-# The following statements have no guard in CQL.
+# The following statements have no precondition in CQL.
 UNREAD = [f"UPDATE race SET w = iif({HIT}, {{x}}, 0) WHERE {{rows}} AND n > 50",
           f"DELETE FROM race WHERE {{rows}} AND iif(n % 2, {HIT}, 0)"]
 BLIND = "REPLACE INTO race(p, c, n) VALUES ({p}, {c}, {x})"
@@ -60,7 +60,7 @@ class Race:
 
     def draw_transaction(self, index):
         rng, pending = self.rng, []
-        templates, partition, length = GUARDED + UNREAD * self.is_checked, rng.randrange(2), rng.randrange(5)
+        templates, partition, length = CONDITIONAL + UNREAD * self.is_checked, rng.randrange(2), rng.randrange(5)
         is_padded = self.is_embedded and length and rng.random() < 0.2
         # Timestamps decide between two blind writes, and for those of a transaction that has spilled.
         templates += [BLIND] * 3 * (self.is_embedded and index == 0 and not is_padded)

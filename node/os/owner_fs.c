@@ -1,5 +1,5 @@
-/* The file system of a data directory's owner (guarded_fs.h). */
-#include "node/os/guarded_fs.h"
+/* The file system of a data directory's owner (owner_fs.h). */
+#include "node/os/owner_fs.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -8,32 +8,32 @@
 #include "base/err.h"
 #include "node/os/reserve.h"
 
-int node_guarded_fs_check(const struct node_guarded_fs *guard, struct base_err *err)
+int node_owner_fs_check(const struct node_owner_fs *owner_fs, struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
     struct stat st;
-    if (!guard->is_armed)
+    if (!owner_fs->is_armed)
         return BASE_OK;
-    snprintf(path, sizeof path, "%s/LOCK", guard->dir);
+    snprintf(path, sizeof path, "%s/LOCK", owner_fs->dir);
     const bool exists = lstat(path, &st) == 0;
     if (!exists && errno != ENOENT && errno != ENOTDIR)
         return base_err_errno(err, "examine", path);
-    if (exists && st.st_dev == guard->lock_device && st.st_ino == guard->lock_inode)
+    if (exists && st.st_dev == owner_fs->lock_device && st.st_ino == owner_fs->lock_inode)
         return BASE_OK;
     return base_err_set(err, BASE_E_IO,
                         "cannot use data directory %s: it was replaced or removed after it was "
                         "opened; close this process's connections to it and open them again",
-                        guard->dir);
+                        owner_fs->dir);
 }
 
 static int check_directory(struct base_fs *fs, struct base_err *err)
 {
-    return node_guarded_fs_check(BASE_CONTAINER(fs, struct node_guarded_fs, fs), err);
+    return node_owner_fs_check(BASE_CONTAINER(fs, struct node_owner_fs, fs), err);
 }
 
 static struct node_reserve *get_reserve(struct base_fs *fs)
 {
-    return &BASE_CONTAINER(fs, struct node_guarded_fs, fs)->reserve;
+    return &BASE_CONTAINER(fs, struct node_owner_fs, fs)->reserve;
 }
 
 /* Precedes an operation that adds a name to a directory, which may need a new block. */
@@ -43,8 +43,8 @@ static int prepare_name(struct base_fs *fs, struct base_err *err)
     return check_directory(fs, err);
 }
 
-static int guarded_open(struct base_fs *fs, const char *path, int flags, struct base_file **out,
-                        struct base_err *err)
+static int owner_open(struct base_fs *fs, const char *path, int flags, struct base_file **out,
+                      struct base_err *err)
 {
     *out = NULL;
     BASE_TRY(flags & BASE_OPEN_CREATE ? prepare_name(fs, err) : check_directory(fs, err));
@@ -53,45 +53,44 @@ static int guarded_open(struct base_fs *fs, const char *path, int flags, struct 
     return BASE_OK;
 }
 
-static int guarded_remove(struct base_fs *fs, const char *path, struct base_err *err)
+static int owner_remove(struct base_fs *fs, const char *path, struct base_err *err)
 {
     BASE_TRY(check_directory(fs, err));
     return base_fs_remove(node_posix_fs(), path, err);
 }
 
-static int guarded_rename(struct base_fs *fs, const char *from, const char *to,
-                          struct base_err *err)
+static int owner_rename(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
 {
     BASE_TRY(prepare_name(fs, err));
     return base_fs_rename(node_posix_fs(), from, to, err);
 }
 
-static int guarded_link(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
+static int owner_link(struct base_fs *fs, const char *from, const char *to, struct base_err *err)
 {
     BASE_TRY(prepare_name(fs, err));
     return base_fs_link(node_posix_fs(), from, to, err);
 }
 
-static int guarded_mkdir(struct base_fs *fs, const char *path, struct base_err *err)
+static int owner_mkdir(struct base_fs *fs, const char *path, struct base_err *err)
 {
     BASE_TRY(prepare_name(fs, err));
     return base_fs_mkdir(node_posix_fs(), path, err);
 }
 
-static int guarded_rmdir(struct base_fs *fs, const char *path, struct base_err *err)
+static int owner_rmdir(struct base_fs *fs, const char *path, struct base_err *err)
 {
     BASE_TRY(check_directory(fs, err));
     return base_fs_rmdir(node_posix_fs(), path, err);
 }
 
-static int guarded_list(struct base_fs *fs, const char *path, int (*each)(void *, const char *),
-                        void *ctx, struct base_err *err)
+static int owner_list(struct base_fs *fs, const char *path, int (*each)(void *, const char *),
+                      void *ctx, struct base_err *err)
 {
     BASE_TRY(check_directory(fs, err));
     return base_fs_list(node_posix_fs(), path, each, ctx, err);
 }
 
-static int guarded_sync_dir(struct base_fs *fs, const char *path, struct base_err *err)
+static int owner_sync_dir(struct base_fs *fs, const char *path, struct base_err *err)
 {
     BASE_TRY(check_directory(fs, err));
     return base_fs_sync_dir(node_posix_fs(), path, err);
@@ -104,43 +103,43 @@ static uint64_t get_free_space(struct base_fs *fs, const char *path)
     return free_bytes + (size > kept && free_bytes < UINT64_MAX ? size - kept : 0);
 }
 
-int node_guarded_fs_remove_tree(const struct node_guarded_fs *guard, const char *path,
-                                struct base_err *err)
+int node_owner_fs_remove_tree(const struct node_owner_fs *owner_fs, const char *path,
+                              struct base_err *err)
 {
-    BASE_TRY(node_guarded_fs_check(guard, err));
+    BASE_TRY(node_owner_fs_check(owner_fs, err));
     return node_remove_tree(path, err);
 }
 
-void nodei_guarded_fs_init(struct node_guarded_fs *guard, const char *dir)
+void nodei_owner_fs_init(struct node_owner_fs *owner_fs, const char *dir)
 {
     static const struct base_fs_ops ops = {
-        .open = guarded_open,
-        .remove = guarded_remove,
-        .rename = guarded_rename,
-        .link = guarded_link,
-        .mkdir = guarded_mkdir,
-        .rmdir = guarded_rmdir,
-        .list = guarded_list,
-        .sync_dir = guarded_sync_dir,
+        .open = owner_open,
+        .remove = owner_remove,
+        .rename = owner_rename,
+        .link = owner_link,
+        .mkdir = owner_mkdir,
+        .rmdir = owner_rmdir,
+        .list = owner_list,
+        .sync_dir = owner_sync_dir,
         .get_free_space = get_free_space,
     };
-    *guard = (struct node_guarded_fs){.fs = {.ops = &ops}, .dir = dir};
-    nodei_reserve_init(&guard->reserve);
+    *owner_fs = (struct node_owner_fs){.fs = {.ops = &ops}, .dir = dir};
+    nodei_reserve_init(&owner_fs->reserve);
 }
 
-int nodei_guarded_fs_arm(struct node_guarded_fs *guard, int lock_fd, struct base_err *err)
+int nodei_owner_fs_arm(struct node_owner_fs *owner_fs, int lock_fd, struct base_err *err)
 {
     struct stat st;
     if (fstat(lock_fd, &st) != 0)
-        return base_err_errno(err, "examine the lock of", guard->dir);
-    guard->lock_device = st.st_dev;
-    guard->lock_inode = st.st_ino;
-    guard->is_armed = true;
+        return base_err_errno(err, "examine the lock of", owner_fs->dir);
+    owner_fs->lock_device = st.st_dev;
+    owner_fs->lock_inode = st.st_ino;
+    owner_fs->is_armed = true;
     return BASE_OK;
 }
 
-void nodei_guarded_fs_disarm(struct node_guarded_fs *guard)
+void nodei_owner_fs_disarm(struct node_owner_fs *owner_fs)
 {
-    guard->is_armed = false;
-    nodei_reserve_close(&guard->reserve);
+    owner_fs->is_armed = false;
+    nodei_reserve_close(&owner_fs->reserve);
 }

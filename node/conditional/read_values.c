@@ -4,7 +4,7 @@
  *  1. A column keeps the value of its first read, and has none that the transaction wrote itself.
  *  2. Beyond SIZE_BYTES_MAX only the IDs of the columns are kept. An assignment to such a column
  *     fails, unless its value was noted in time. */
-#include "node/guarded/read_values.h"
+#include "node/conditional/read_values.h"
 
 #include "base/checksum.h"
 #include "base/container/hash_table.h"
@@ -203,7 +203,7 @@ static int note_column(struct node_session *session, const struct nodei_txn *txn
                        const struct model_table *table, const struct model_live_row *live,
                        const struct model_column *column, struct base_err *err)
 {
-    struct nodei_read_values *all = session->guarded.values;
+    struct nodei_read_values *all = session->conditional.values;
     const bool is_static = column && column->kind == MODEL_COLUMN_STATIC;
     const struct base_slice ckey = is_static ? (struct base_slice){0} : live->ckey;
     const uint32_t id = column ? column->id : 0;
@@ -244,11 +244,11 @@ int nodei_note_values(struct node_session *session, const struct nodei_txn *txn,
 {
     if (column && column->kind != MODEL_COLUMN_REGULAR && column->kind != MODEL_COLUMN_STATIC)
         return BASE_OK;
-    if (!session->guarded.values) {
-        if (!(session->guarded.values = calloc(1, sizeof *session->guarded.values)))
+    if (!session->conditional.values) {
+        if (!(session->conditional.values = calloc(1, sizeof *session->conditional.values)))
             return base_err_no_memory(err, "read");
-        base_arena_init(&session->guarded.values->arena);
-        session->guarded.values->rows.arena = &session->guarded.values->arena;
+        base_arena_init(&session->conditional.values->arena);
+        session->conditional.values->rows.arena = &session->conditional.values->arena;
     }
     BASE_TRY(note_column(session, txn, table, row, column, err));
     for (size_t i = table->partition_key_count + table->clustering_count;
@@ -266,7 +266,7 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
 
 bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id)
 {
-    const struct nodei_read_values *all = session->guarded.values;
+    const struct nodei_read_values *all = session->conditional.values;
     if (all)
         BASE_HASH_FOREACH (struct noted_row, row, &all->rows, in_table)
             if (base_uuid_equal(row->table_id, table_id))
@@ -276,13 +276,13 @@ bool nodei_has_noted_values(const struct node_session *session, struct base_uuid
 
 void nodei_forget_values(struct node_session *session)
 {
-    if (session->guarded.values)
-        base_arena_fini(&session->guarded.values->arena);
-    free(session->guarded.values);
-    session->guarded.values = NULL;
+    if (session->conditional.values)
+        base_arena_fini(&session->conditional.values->arena);
+    free(session->conditional.values);
+    session->conditional.values = NULL;
 }
 
-/* Guards. */
+/* Preconditions. */
 
 /* The parts of a mutation of SQL: its static row, and at most one other row. */
 enum { STATIC_PART, ROW_PART, PART_COUNT };
@@ -317,7 +317,7 @@ static int report_overflow(struct base_err *err)
 int nodei_test_dependence(struct node_session *session, const struct model_mutation *m,
                           bool is_whole, bool *depends, struct base_err *err)
 {
-    const struct nodei_read_values *all = session->guarded.values;
+    const struct nodei_read_values *all = session->conditional.values;
     struct part parts[PART_COUNT];
     split_mutation(all, m, parts);
     const struct noted_row *whole = is_whole ? parts[ROW_PART].noted : NULL;
@@ -346,8 +346,8 @@ int nodei_test_dependence(struct node_session *session, const struct model_mutat
 
 void nodei_begin_conditions(struct node_session *session)
 {
-    if (session->guarded.values)
-        session->guarded.values->list_number++;
+    if (session->conditional.values)
+        session->conditional.values->list_number++;
 }
 
 static int put_condition(const struct noted_row *row, uint32_t column, enum model_condition_op op,
@@ -379,14 +379,14 @@ int nodei_put_noted_conditions(struct node_session *session, const struct model_
                                const struct model_mutation *m, struct base_buf *out, size_t *count)
 {
     struct part parts[PART_COUNT];
-    split_mutation(session->guarded.values, m, parts);
+    split_mutation(session->conditional.values, m, parts);
     for (size_t i = 0; i < PART_COUNT; i++) {
         struct noted_row *row = parts[i].noted;
-        if (!row || row->list_number == session->guarded.values->list_number)
+        if (!row || row->list_number == session->conditional.values->list_number)
             continue;
         if (row->next_column_id != table->next_column_id)
             return BASE_E_CONDITION;
-        row->list_number = session->guarded.values->list_number;
+        row->list_number = session->conditional.values->list_number;
         BASE_TRY(put_row_conditions(row, out, count));
     }
     return BASE_OK;
@@ -398,7 +398,7 @@ void nodei_forget_written_values(struct node_session *session, struct base_slice
     struct model_mutation m;
     struct part parts[PART_COUNT];
     while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
-        split_mutation(session->guarded.values, &m, parts);
+        split_mutation(session->conditional.values, &m, parts);
         for (size_t i = 0; i < PART_COUNT; i++)
             if (parts[i].noted) {
                 parts[i].noted->values = NULL;

@@ -1,24 +1,24 @@
-/* Guards protect the writes of SQL over cassandra://, where CQL can express nothing else. Other
+/* Preconditions protect the writes of SQL over cassandra://, where CQL can express nothing else. Other
  * connections to a cluster use node/checked/checked_commit.c.
  *
- * A guard is a condition on the row that a buffered mutation writes, which the commit tests again:
+ * A precondition is a test of the row that a buffered mutation writes, which the commit repeats:
  * the row must still be absent, or must still have the values that the transaction has read from it
- * (docs/decisions/0081). The commit runs a lightweight transaction for each partition with a guard,
+ * (docs/decisions/0081). The commit runs a lightweight transaction for each partition with a precondition,
  * and reports a partial write if one of them fails.
  *
  * Invariants:
- *  1. session->guarded.guards is in the order of the buffer. Their number is part of txn->tally, so
+ *  1. session->conditional.preconditions is in the order of the buffer. Their number is part of txn->tally, so
  *     a rollback to a savepoint removes them with their mutations.
- *  2. A guard applies to the committed state. It therefore includes nothing that the transaction
+ *  2. A precondition applies to the committed state. It therefore includes nothing that the transaction
  *     has read from its own writes.
- *  3. Once a guard has `must_be_alone`, all later ones do, and the buffer has one partition. */
+ *  3. Once a precondition has `must_be_alone`, all later ones do, and the buffer has one partition. */
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
 #include "node/checked/read_validation.h"
-#include "node/guarded/read_values.h"
+#include "node/conditional/read_values.h"
 #include "node/session/outcome.h"
 #include "node/session/read.h"
 #include "node/session/session.h"
@@ -45,7 +45,7 @@ static int open_read(struct node_read *read, struct base_err *err)
         return nodei_read_validated(read, err);
 
     /* A conditional write gets its timestamp from the server, whichever one it had before. */
-    read->cmd.prefers_own_writes &= txn->tally.guard_count || !txn->has_given_timestamps;
+    read->cmd.prefers_own_writes &= txn->tally.precondition_count || !txn->has_given_timestamps;
     return nodei_read_from_backend(read, err);
 }
 
@@ -62,8 +62,8 @@ static bool is_one_partition(struct base_slice reference, struct base_slice muta
 
 static bool must_be_alone(const struct node_session *session)
 {
-    const size_t count = session->txn.tally.guard_count;
-    return count && session->guarded.guards[count - 1].must_be_alone;
+    const size_t count = session->txn.tally.precondition_count;
+    return count && session->conditional.preconditions[count - 1].must_be_alone;
 }
 
 static int prepare_write(struct node_session *session, const struct node_write_request *write,
@@ -77,13 +77,14 @@ static int prepare_write(struct node_session *session, const struct node_write_r
 }
 
 static int commit_by_partition(struct node_session *session, const struct model_write *spec,
-                               const struct nodei_guard *guards, size_t guard_count,
-                               struct base_err *err);
+                               const struct nodei_precondition *preconditions,
+                               size_t precondition_count, struct base_err *err);
 
-/* Adds `spec` to the transaction with `count` guards, whose offsets are relative to it. In unlogged
+/* Adds `spec` to the transaction with `count` preconditions, whose offsets are relative to it. In unlogged
  * mode it is committed at once, after the earlier writes. */
-static int write_with_guards(struct node_session *session, struct node_write_request *write,
-                             const struct nodei_guard *guards, size_t count, struct base_err *err)
+static int write_conditionally(struct node_session *session, struct node_write_request *write,
+                               const struct nodei_precondition *preconditions, size_t count,
+                               struct base_err *err)
 {
     const struct model_write *spec = write->spec;
     struct nodei_txn *txn = &session->txn;
@@ -91,46 +92,49 @@ static int write_with_guards(struct node_session *session, struct node_write_req
     if (is_unlogged)
         BASE_TRY(node_txn_apply(session, err));
 
-    const bool is_first_alone = guards[count - 1].must_be_alone && !must_be_alone(session);
+    const bool is_first_alone = preconditions[count - 1].must_be_alone && !must_be_alone(session);
     if (is_first_alone && (nodei_has_validated_reads(session) ||
                            !is_one_partition(spec->mutations, spec->mutations) ||
                            !is_one_partition(spec->mutations, nodei_txn_get_buffer(txn))))
         return report_not_alone(err);
     if (is_unlogged)
-        return commit_by_partition(session, spec, guards, count, err);
+        return commit_by_partition(session, spec, preconditions, count, err);
 
-    if (base_array_reserve((void **)&session->guarded.guards, &session->guarded.guard_cap,
-                           txn->tally.guard_count + count,
-                           sizeof *session->guarded.guards) != BASE_OK)
+    if (base_array_reserve((void **)&session->conditional.preconditions,
+                           &session->conditional.precondition_cap,
+                           txn->tally.precondition_count + count,
+                           sizeof *session->conditional.preconditions) != BASE_OK)
         return base_err_no_memory(err, "conditional write");
     BASE_TRY(nodei_write(session, write, err));
-    session->guarded.guards_are_local =
-        spec->local_serial && (txn->tally.guard_count == 0 || session->guarded.guards_are_local);
+    session->conditional.is_local_serial =
+        spec->local_serial &&
+        (txn->tally.precondition_count == 0 || session->conditional.is_local_serial);
 
     const size_t offset = nodei_txn_get_buffer(txn).len - spec->mutations.len;
     for (size_t i = 0; i < count; i++) {
-        const struct nodei_guard guard = {offset + guards[i].offset, guards[i].is_absent,
-                                          guards[i].must_be_alone || must_be_alone(session)};
-        const size_t at = txn->tally.guard_count++;
-        BASE_ASSERT(at == 0 ||
-                    session->guarded.guards[at - 1].offset < guard.offset); /* invariant 1 */
-        session->guarded.guards[at] = guard;
+        const struct nodei_precondition precondition = {
+            offset + preconditions[i].offset, preconditions[i].is_absent,
+            preconditions[i].must_be_alone || must_be_alone(session)};
+        const size_t at = txn->tally.precondition_count++;
+        BASE_ASSERT(at == 0 || session->conditional.preconditions[at - 1].offset <
+                                   precondition.offset); /* invariant 1 */
+        session->conditional.preconditions[at] = precondition;
     }
     return BASE_OK;
 }
 
-/* Chooses the guard of a mutation whose row the transaction has found absent. If the transaction
+/* Chooses the precondition of a mutation whose row the transaction has found absent. If the transaction
  * itself has deleted the row, the committed row must stay as it is now. */
-static int guard_new_row(struct node_session *session, const struct node_write_request *write,
-                         struct nodei_target *target, struct nodei_guard *guard,
-                         struct base_err *err)
+static int choose_precondition(struct node_session *session, const struct node_write_request *write,
+                               struct nodei_target *target, struct nodei_precondition *precondition,
+                               struct base_err *err)
 {
     struct nodei_own_write own;
     BASE_TRY(nodei_find_own_write(session, &target->cmd, 0, &own, err));
     int rc = BASE_OK;
     if (own.has_row)
         rc = nodei_check_absent(session, write, target, NODEI_READ_COMMITTED, err);
-    *guard = (struct nodei_guard){.is_absent = rc == BASE_OK};
+    *precondition = (struct nodei_precondition){.is_absent = rc == BASE_OK};
     if (rc != BASE_E_CONDITION)
         return rc;
     base_err_clear(err);
@@ -140,15 +144,15 @@ static int guard_new_row(struct node_session *session, const struct node_write_r
 static int write_rows(struct node_session *session, struct node_write_request *write,
                       unsigned flags, struct base_err *err)
 {
-    if (!(session->guarded.values || flags & NODE_WRITE_NEW_ROW) ||
+    if (!(session->conditional.values || flags & NODE_WRITE_NEW_ROW) ||
         write->table->options.transactional)
         return nodei_write(session, write, err);
 
     const struct model_write *spec = write->spec;
-    struct nodei_guard guards[2];
+    struct nodei_precondition preconditions[2];
     struct nodei_target target;
     size_t count = 0;
-    BASE_ASSERT(spec->mutation_count <= BASE_COUNT(guards));
+    BASE_ASSERT(spec->mutation_count <= BASE_COUNT(preconditions));
 
     for (size_t offset = 0; offset < spec->mutations.len; offset += target.bytes.len) {
         nodei_decode_target(spec->mutations, offset, node_now_s(session->node), &target);
@@ -156,15 +160,16 @@ static int write_rows(struct node_session *session, struct node_write_request *w
             flags & NODE_WRITE_WHOLE_ROW && offset + target.bytes.len == spec->mutations.len;
         bool depends = false;
         if (offset == 0 && flags & NODE_WRITE_NEW_ROW)
-            BASE_TRY(guard_new_row(session, write, &target, &guards[count++], err));
+            BASE_TRY(choose_precondition(session, write, &target, &preconditions[count++], err));
         else if (!(flags & NODE_WRITE_BLIND))
             BASE_TRY(nodei_test_dependence(session, &target.mutation, is_whole, &depends, err));
         if (depends)
-            guards[count++] = (struct nodei_guard){.offset = offset, .must_be_alone = true};
+            preconditions[count++] =
+                (struct nodei_precondition){.offset = offset, .must_be_alone = true};
     }
 
     if (count)
-        BASE_TRY(write_with_guards(session, write, guards, count, err));
+        BASE_TRY(write_conditionally(session, write, preconditions, count, err));
     else
         BASE_TRY(nodei_write(session, write, err));
     if (node_session_is_batch_unlogged(session))
@@ -183,10 +188,10 @@ static int insert(struct node_session *session, struct node_write_request *write
     if (target->is_written)
         return BASE_OK;
 
-    struct nodei_guard guard;
+    struct nodei_precondition precondition;
     BASE_TRY(nodei_check_absent(session, write, target, 0, err));
-    BASE_TRY(guard_new_row(session, write, target, &guard, err));
-    return write_with_guards(session, write, &guard, 1, err);
+    BASE_TRY(choose_precondition(session, write, target, &precondition, err));
+    return write_conditionally(session, write, &precondition, 1, err);
 }
 
 /* Commit. */
@@ -210,7 +215,7 @@ static int find_table(const struct model_schema *schema, struct base_uuid table_
 struct item {
     struct model_mutation mutation;
     struct base_slice bytes;
-    const struct nodei_guard *guard; /* NULL if it has none */
+    const struct nodei_precondition *precondition; /* NULL if it has none */
     bool is_written;
 };
 
@@ -222,12 +227,12 @@ static int compare_items(const void *left, const void *right)
     return order ? order : (a > b) - (a < b);
 }
 
-/* Appends the conditions of a guarded mutation to `out`, and adds their number to *count. */
+/* Appends the conditions of a conditional mutation to `out`, and adds their number to *count. */
 static int put_conditions(struct node_session *session, const struct model_table *table,
                           const struct item *item, struct base_buf *out, size_t *count)
 {
     struct nodei_target target;
-    if (!item->guard->is_absent)
+    if (!item->precondition->is_absent)
         return nodei_put_noted_conditions(session, table, &item->mutation, out, count);
     nodei_decode_target(item->bytes, 0, 0, &target);
     ++*count;
@@ -254,7 +259,7 @@ static int write_partition(struct node_session *session, const struct model_tabl
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         all[i] = items[i]->mutation;
         items[i]->is_written = true;
-        if (items[i]->guard)
+        if (items[i]->precondition)
             rc = put_conditions(session, table, items[i], &list, &condition_count);
     }
 
@@ -278,9 +283,9 @@ static int write_partition(struct node_session *session, const struct model_tabl
     return rc;
 }
 
-/* Writes the mutations that are left over, in partitions without a guard, as one batch. */
-static int write_unguarded(struct node_session *session, const struct model_write *spec,
-                           const struct item *items, struct base_err *err)
+/* Writes the mutations that are left over, in partitions without a precondition, as one batch. */
+static int write_unconditionally(struct node_session *session, const struct model_write *spec,
+                                 const struct item *items, struct base_err *err)
 {
     struct model_write rest = {.consistency = spec->consistency, .logged = spec->logged};
     struct base_buf bytes;
@@ -298,7 +303,7 @@ static int write_unguarded(struct node_session *session, const struct model_writ
     return rc;
 }
 
-/* Writes each partition that has a guard with its own lightweight transaction, in the order of
+/* Writes each partition that has a precondition with its own lightweight transaction, in the order of
  * `items`, and then the other mutations. Partitions that were written before a failure remain. */
 static int write_partitions(struct node_session *session, const struct model_write *spec,
                             struct item *items, struct item **sorted, bool is_dry_run,
@@ -309,13 +314,13 @@ static int write_partitions(struct node_session *session, const struct model_wri
         .mutation_count = 1, .consistency = spec->consistency, .local_serial = spec->local_serial};
     size_t written = 0;
 
-    int rc = session->guarded.values ? node_refresh_schema(session, false, err) : BASE_OK;
+    int rc = session->conditional.values ? node_refresh_schema(session, false, err) : BASE_OK;
     struct model_schema *schema = node_schema(session->node);
     for (size_t i = 0; i < count; i++)
         items[i].is_written = false;
 
     for (struct item *item = items; rc == BASE_OK && item < items + count; item++) {
-        if (!item->guard || item->is_written)
+        if (!item->precondition || item->is_written)
             continue;
 
         /* The mutations of one partition are adjacent in `sorted`. */
@@ -341,7 +346,7 @@ static int write_partitions(struct node_session *session, const struct model_wri
     if (rc == BASE_E_CONDITION)
         (void)base_err_set(err, rc, "another connection wrote the next row first");
     if (rc == BASE_OK && !is_dry_run)
-        rc = write_unguarded(session, spec, items, err);
+        rc = write_unconditionally(session, spec, items, err);
 
     if (rc == BASE_OK || written == 0)
         return rc;
@@ -350,28 +355,28 @@ static int write_partitions(struct node_session *session, const struct model_wri
 }
 
 static int commit_by_partition(struct node_session *session, const struct model_write *spec,
-                               const struct nodei_guard *guards, size_t guard_count,
-                               struct base_err *err)
+                               const struct nodei_precondition *preconditions,
+                               size_t precondition_count, struct base_err *err)
 {
     const size_t count = spec->mutation_count;
     struct base_reader in = base_reader(spec->mutations);
     struct item *items = calloc(count, sizeof *items), **sorted = calloc(count, sizeof *sorted);
     int rc = items && sorted ? BASE_OK : base_err_no_memory(err, NULL);
 
-    for (size_t i = 0, next_guard = 0; rc == BASE_OK && i < count; i++) {
+    for (size_t i = 0, next = 0; rc == BASE_OK && i < count; i++) {
         const uint8_t *start = in.next;
         const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
         BASE_ASSERT(is_decoded); /* this process encoded it */
         items[i].bytes = base_slice(start, (size_t)(in.next - start));
-        if (next_guard < guard_count && spec->mutations.data + guards[next_guard].offset == start)
-            items[i].guard = &guards[next_guard++];
+        if (next < precondition_count && spec->mutations.data + preconditions[next].offset == start)
+            items[i].precondition = &preconditions[next++];
         sorted[i] = &items[i];
     }
     if (rc == BASE_OK)
         qsort(sorted, count, sizeof *sorted, compare_items);
 
     /* A predictable refusal must not leave earlier partitions written. */
-    if (rc == BASE_OK && guard_count > 1)
+    if (rc == BASE_OK && precondition_count > 1)
         rc = write_partitions(session, spec, items, sorted, true, err);
     if (rc == BASE_OK)
         rc = write_partitions(session, spec, items, sorted, false, err);
@@ -386,7 +391,7 @@ static int commit(struct node_session *session, const struct node_write_request 
 {
     const struct nodei_txn *txn = &session->txn;
     const bool is_buffer = !write->table;
-    struct model_write guarded = *write->spec;
+    struct model_write conditional = *write->spec;
     (void)is_last;
     /* Invariant 1 of node/session/protocol.c. */
     BASE_ASSERT(!session->checked.record && !session->serial.txn_state);
@@ -399,20 +404,20 @@ static int commit(struct node_session *session, const struct node_write_request 
     }
 
     /* The conditional writes of write_partition() come back here, with their table. */
-    if (!is_buffer || !txn->tally.guard_count)
+    if (!is_buffer || !txn->tally.precondition_count)
         return nodei_txn_send(session, write, err);
 
     BASE_ASSERT(!must_be_alone(session) ||
-                is_one_partition(guarded.mutations, guarded.mutations)); /* invariant 3 */
+                is_one_partition(conditional.mutations, conditional.mutations)); /* invariant 3 */
     if (txn->sets_writetime)
         return base_err_set(
             err, BASE_E_INVALID,
             "over plain CQL, a transaction with a conditional insert, or with a change "
             "of a value that it has read, cannot keep a given writetime; nothing "
             "was written: commit the statements that set one separately");
-    guarded.local_serial = session->guarded.guards_are_local;
-    return commit_by_partition(session, &guarded, session->guarded.guards, txn->tally.guard_count,
-                               err);
+    conditional.local_serial = session->conditional.is_local_serial;
+    return commit_by_partition(session, &conditional, session->conditional.preconditions,
+                               txn->tally.precondition_count, err);
 }
 
 static void end(struct node_session *session)
@@ -421,7 +426,7 @@ static void end(struct node_session *session)
     nodei_protocol_checked.end(session); /* discards the reads of transactional tables */
 }
 
-const struct nodei_protocol nodei_protocol_guarded = {
+const struct nodei_protocol nodei_protocol_conditional = {
     .protection = NODE_PROTECT_VALUES,
     .open_read = open_read,
     .write_rows = write_rows,

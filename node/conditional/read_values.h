@@ -1,8 +1,8 @@
-/* The values that an SQL transaction has read from a cluster, from which the guards of its writes
- * are built (guards.c). Only cassandra:// needs them.
+/* The values that an SQL transaction has read from a cluster, from which the preconditions of its writes
+ * are built (preconditions.c). Only cassandra:// needs them.
  * node_txn_note_values() adds them. All functions run on the session's thread. */
-#ifndef NODE_GUARDED_READ_VALUES_H
-#define NODE_GUARDED_READ_VALUES_H
+#ifndef NODE_CONDITIONAL_READ_VALUES_H
+#define NODE_CONDITIONAL_READ_VALUES_H
 
 #include "model/row/mutation.h"
 #include "node/session/protocol.h"

@@ -1,0 +1,22 @@
+/* The state of the conditional protocol. struct node_session embeds it. */
+#ifndef NODE_CONDITIONAL_STATE_H
+#define NODE_CONDITIONAL_STATE_H
+
+#include "node/core/parts.h"
+
+/* A buffered mutation that a condition on its row protects (node/conditional/preconditions.c). */
+struct nodei_precondition {
+    size_t offset;      /* in the transaction's buffer */
+    bool is_absent;     /* the row must be absent; otherwise it must be as it was read */
+    bool must_be_alone; /* the commit may write no other partition */
+};
+
+struct nodei_conditional_state {
+    struct nodei_read_values *values; /* what SQL has read for preconditions, or NULL */
+    struct nodei_precondition
+        *preconditions; /* txn.tally.precondition_count, by ascending offset */
+    size_t precondition_cap;
+    bool is_local_serial; /* every conditional write requested LOCAL_SERIAL */
+};
+
+#endif
