@@ -1,12 +1,12 @@
 /* The resolution of table names in `ringlet sql` (docs/decisions/0154).
  *
  * KEYSPACE.TABLE needs an attached database for the keyspace, and SQLite seeks an unqualified name
- * in all attached databases, in the order of their attachment. The barrier (NODE_BARRIER_SCHEMA) ends
- * that search. It has an unusable view for each table of another keyspace.
+ * in all attached databases, in the order of their attachment. The barrier (NODE_BARRIER_SCHEMA)
+ * ends that search. It has an unusable view for each table of another keyspace.
  *
  * Invariants:
- *  1. The connection's own keyspace precedes the barrier, and the barrier precedes every other keyspace
- *     that this file has attached.
+ *  1. The connection's own keyspace precedes the barrier, and the barrier precedes every other
+ *     keyspace that this file has attached.
  *  2. Those keyspaces have no imported table without its view, and no statement drops a view. */
 #include <stdarg.h>
 #include <string.h>

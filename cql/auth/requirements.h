@@ -78,8 +78,8 @@ BASE_MUST int cql_get_statement_resource(const struct cql_statement *statement,
                                          struct base_err *err);
 
 /* Returns UNAUTHORIZED if a schema statement of the given kind on the object `name` would change a
- * system keyspace in a way that not even a superuser may. Clients can only change the replication of
- * the replicated ones and truncate their tables. */
+ * system keyspace in a way that not even a superuser may. Clients can only change the replication
+ * of the replicated ones and truncate their tables. */
 BASE_MUST int cqli_check_system_schema(enum cql_statement_kind kind, struct base_slice keyspace,
                                        struct base_slice name, struct base_err *err);
 

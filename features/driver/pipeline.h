@@ -1,5 +1,5 @@
-/* A pipeline is a single connection to a cluster, for a client that writes over a slow or unreliable
- * network (features/push/).
+/* A pipeline is a single connection to a cluster, for a client that writes over a slow or
+ * unreliable network (features/push/).
  *
  * Unlike the session backend, it uses only the hosts of its URL, reads neither the topology nor the
  * whole schema, pipelines its writes, and never reads the local wall clock. A request times out
@@ -49,7 +49,8 @@ bool driver_pipeline_is_open(const struct driver_pipeline *pipeline);
 BASE_MUST int driver_pipeline_sync(struct driver_pipeline *pipeline, struct base_err *err);
 /* Decides whether to repeat an idempotent operation that has ended with `rc`, and whose first
  * attempt began while pipeline->host was `first_host`. If so, it closes the connection, so that
- * driver_pipeline_sync() connects to the next host, and returns true. Each host gets one attempt. */
+ * driver_pipeline_sync() connects to the next host, and returns true. Each host gets one
+ * attempt. */
 bool driver_pipeline_fail_over(struct driver_pipeline *pipeline, int rc, size_t first_host);
 /* Returns the server's present time in microseconds since 1970, extrapolated from the latest
  * driver_pipeline_sync(). It is behind by at most that round trip and a millisecond. */

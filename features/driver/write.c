@@ -512,7 +512,8 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
     const bool needs_update = w->row_from < w->row_upto && !(w->if_absent && has_row_marker);
     BASE_TRY(driveri_build_assignments(&w->arena, table, &row, w->now_s, &w->ends, &all, &count,
                                        w->err));
-    /* A row with a precondition and only a row marker is a renewal of one whose columns are all null. */
+    /* A row with a precondition and only a row marker is a renewal of one whose columns are all
+     * null. */
     if (!w->if_absent && (!model_deletion_is_none(row.deletion) || (needs_update && count == 0)))
         BASE_TRY(assign_nulls(w, table, row.row_ts, &all, &count));
 

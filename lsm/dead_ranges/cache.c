@@ -3,8 +3,8 @@
  *
  * Invariants, whenever the partition's shard lock in the active memtable is free:
  *  1. No row in entry->dead is live at or after entry->from_s.
- *  2. In the range of entry->tracked, only the rows whose keys have not been consumed can be live at
- *     or after entry->from_s, and none of them has a timestamp above `ts_max`.
+ *  2. In the range of entry->tracked, only the rows whose keys have not been consumed can be live
+ *     at or after entry->from_s, and none of them has a timestamp above `ts_max`.
  *  3. Every row that may have come to life since a watch was opened lies between the watch's
  *     `written_lo` and `written_hi`, or the watch has no entry. */
 #include "lsm/dead_ranges/cache.h"
@@ -19,7 +19,8 @@
 
 enum { SHARD_COUNT = 8, FILTER_SIZE = 2048, WATCHES_MAX = 64 };
 
-/* A copy of a struct lsmi_live_rows. A deletion of the next row consumes its key. */
+/* The rows of a range that a reader has found live, which are tracked until they are deleted. It is
+ * a copy of a struct lsmi_live_rows. A deletion of the next row consumes its key. */
 struct tracked_rows {
     size_t size; /* of this allocation */
     struct model_range range;

@@ -39,8 +39,9 @@ struct nodei_remote_read {
     uint32_t *columns;                     /* storage for the columns of a projected command */
     size_t column_cap;
 };
-/* Allocates a zeroed struct of `size` bytes, and initializes the struct nodei_remote_read with which
- * it begins. Returns NULL if memory is exhausted. ops->free must be nodei_remote_read_free(). */
+/* Allocates a zeroed struct of `size` bytes, and initializes the struct nodei_remote_read with
+ * which it begins. Returns NULL if memory is exhausted. ops->free must be
+ * nodei_remote_read_free(). */
 void *nodei_remote_read_new(struct node_session *session, const struct node_pages_ops *ops,
                             size_t size);
 void nodei_remote_read_free(struct node_pages *pages);

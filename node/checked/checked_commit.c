@@ -3,13 +3,14 @@
  * once, over the union of the observed ranges, and writes only if every observation still holds.
  *
  * A commit passes through these steps, in the order of the file:
- *  - Planning sorts the mutations by partition, and lists the observations of each. A commit without
- *    any is sent as a plain write, unless it has reads of transactional tables or invariant 4 applies.
+ *  - Planning sorts the mutations by partition, and lists the observations of each. A commit
+ *    without any is sent as a plain write, unless it has reads of transactional tables or invariant
+ *    4 applies.
  *  - For each chunk, run_transaction() plans the reads and starts a Paxos transaction. There is one
  *    chunk, except in unlogged mode.
  *  - Checking is that transaction's `decide`, which yields the mutations, CONFLICT or CONDITION.
- *  - If the reads were too large, commit_chunk() tries again with narrower ones. After a conflict it
- *    may repair the replicas, and after success it removes the outdated reads from the record.
+ *  - If the reads were too large, commit_chunk() tries again with narrower ones. After a conflict
+ *    it may repair the replicas, and after success it removes the outdated reads from the record.
  *
  * The session's thread does all of this but `decide`, which the backend may call on another thread,
  * and more than once. The session's thread waits meanwhile, so struct commit needs no lock.
@@ -300,9 +301,9 @@ static int read_changed(struct commit *c, int consistency)
     return rc;
 }
 
-/* Repairs the replicas of the partition that has caused a conflict, if the transaction has read at a
- * weak level or the node's previous conflict had the same digest. A replica that has missed a write
- * could otherwise make every retry fail in the same way. */
+/* Repairs the replicas of the partition that has caused a conflict, if the transaction has read at
+ * a weak level or the node's previous conflict had the same digest. A replica that has missed a
+ * write could otherwise make every retry fail in the same way. */
 static void repair_if_stale(struct commit *c)
 {
     BASE_ASSERT(c->changed >= c->begin && c->changed < c->end);

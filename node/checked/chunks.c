@@ -3,8 +3,8 @@
  *
  * Invariants:
  *  1. A session has at most one unfinished chunk, and finishes it before it reads or commits.
- *  2. In the state CHUNK_IN_FLIGHT, the chunk's thread owns `sender`, `rc` and `err`, and only reads
- *     `spec`. The session's thread touches none of them. The threads share `is_cancelled` and
+ *  2. In the state CHUNK_IN_FLIGHT, the chunk's thread owns `sender`, `rc` and `err`, and only
+ *     reads `spec`. The session's thread touches none of them. The threads share `is_cancelled` and
  *     `ended`, so no lock is needed. The other members belong to the session's thread. */
 #include "node/checked/chunks.h"
 
@@ -65,9 +65,9 @@ bool nodei_await_retry(struct node_session *session, struct nodei_retries *retri
     return false;
 }
 
-/* Sends an idempotent write until it succeeds, or fails for another reason than load. Once an attempt
- * has failed with anything but OVERLOADED, and so may have taken effect, later errors do not replace
- * its own. */
+/* Sends an idempotent write until it succeeds, or fails for another reason than load. Once an
+ * attempt has failed with anything but OVERLOADED, and so may have taken effect, later errors do
+ * not replace its own. */
 static int send_with_retries(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err)
 {

@@ -2,12 +2,12 @@
  *
  * If the first read of a statement names its rows by their keys, the response to the promise brings
  * them along, so the usual statement takes two round trips: the promise and the proposal. Any other
- * read could be large or end early. It only takes the promise, and is then a plain read. Each request
- * for a new promise also renews the earlier ones.
+ * read could be large or end early. It only takes the promise, and is then a plain read. Each
+ * request for a new promise also renews the earlier ones.
  *
- * The reads of an IN or a join are opened as a group. A backend may start the first of them at once,
- * so that one takes its promise as usual. The others defer theirs, and nodei_hold_group() takes them
- * in one request before any of these reads starts. */
+ * The reads of an IN or a join are opened as a group. A backend may start the first of them at
+ * once, so that one takes its promise as usual. The others defer theirs, and nodei_hold_group()
+ * takes them in one request before any of these reads starts. */
 #include "node/checked/held_reads.h"
 
 #include "base/consistency.h"
@@ -158,8 +158,8 @@ static int copy_rows(struct model_transaction *t, struct base_err *err)
     if (!t->ctx)
         return BASE_OK;
 
-    /* If the node has removed masked columns, the rows may not suffice for the reader. The page then
-     * stays empty, and the caller makes a plain read. */
+    /* If the node has removed masked columns, the rows may not suffice for the reader. The page
+     * then stays empty, and the caller makes a plain read. */
     base_buf_reset(t->ctx);
     if (t->reads->is_masked)
         return BASE_OK;

@@ -8,8 +8,8 @@
  *
  * An application may write in a loop over a SELECT that it began before the transaction. Each
  * cursor therefore has a trail: a small record of its own, which receives the rows that are read
- * outside the transaction and lasts as long as the cursor. Most SELECTs are followed by no write, so
- * a trail only copies the latest pages, and computes digests once the session writes its table.
+ * outside the transaction and lasts as long as the cursor. Most SELECTs are followed by no write,
+ * so a trail only copies the latest pages, and computes digests once the session writes its table.
  *
  * read_record_private.h has the structures, their states and the invariants. */
 #include "node/checked/read_record_private.h"

@@ -52,9 +52,9 @@ struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
 /* Implements node_read_reject_row(). */
 void nodei_recorder_reject(struct nodei_recorder *recorder, struct base_slice ckey);
 /* Copies a page to the recorder's trail if that keeps pages, and must be called with each page of
- * the source. A page above 4 MiB is skipped, unless the reader takes batches or `is_long` is set, as
- * for the page of a segment (node/backend/segments.h), which may be large although its rows are not.
- * Returns NOMEM on failure. */
+ * the source. A page above 4 MiB is skipped, unless the reader takes batches or `is_long` is set,
+ * as for the page of a segment (node/backend/segments.h), which may be large although its rows are
+ * not. Returns NOMEM on failure. */
 BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct base_slice page,
                                       bool is_long, struct base_err *err);
 

@@ -1,8 +1,8 @@
 /* The structures of the record of reads, which read_record.c builds and observations.c uses.
  *
  * A record, its recorders and its trails belong to one session. Only that session's thread touches
- * them, so there is no lock. nodei_adopt_reads() also takes from a helper's record, whose own thread
- * must have stopped using it.
+ * them, so there is no lock. nodei_adopt_reads() also takes from a helper's record, whose own
+ * thread must have stopped using it.
  *
  * Invariants:
  *  1. A row of a materialized view is recorded under the key of its base row.

@@ -1,17 +1,18 @@
-/* Preconditions protect the writes of SQL over cassandra://, where CQL can express nothing else. Other
- * connections to a cluster use node/checked/checked_commit.c.
+/* Preconditions protect the writes of SQL over cassandra://, where CQL can express nothing else.
+ * Other connections to a cluster use node/checked/checked_commit.c.
  *
  * A precondition is a test of the row that a buffered mutation writes, which the commit repeats:
  * the row must still be absent, or must still have the values that the transaction has read from it
- * (docs/decisions/0081). The commit runs a lightweight transaction for each partition with a precondition,
- * and reports a partial write if one of them fails.
+ * (docs/decisions/0081). The commit runs a lightweight transaction for each partition with a
+ * precondition, and reports a partial write if one of them fails.
  *
  * Invariants:
- *  1. session->conditional.preconditions is in the order of the buffer. Their number is part of txn->tally, so
- *     a rollback to a savepoint removes them with their mutations.
- *  2. A precondition applies to the committed state. It therefore includes nothing that the transaction
- *     has read from its own writes.
- *  3. Once a precondition has `must_be_alone`, all later ones do, and the buffer has one partition. */
+ *  1. session->conditional.preconditions is in the order of the buffer. Their number is part of
+ *     txn->tally, so a rollback to a savepoint removes them with their mutations.
+ *  2. A precondition applies to the committed state. It therefore includes nothing that the
+ *     transaction has read from its own writes.
+ *  3. Once a precondition has `must_be_alone`, all later ones do, and the buffer has one
+ *     partition. */
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
@@ -80,8 +81,8 @@ static int commit_by_partition(struct node_session *session, const struct model_
                                const struct nodei_precondition *preconditions,
                                size_t precondition_count, struct base_err *err);
 
-/* Adds `spec` to the transaction with `count` preconditions, whose offsets are relative to it. In unlogged
- * mode it is committed at once, after the earlier writes. */
+/* Adds `spec` to the transaction with `count` preconditions, whose offsets are relative to it. In
+ * unlogged mode it is committed at once, after the earlier writes. */
 static int write_conditionally(struct node_session *session, struct node_write_request *write,
                                const struct nodei_precondition *preconditions, size_t count,
                                struct base_err *err)
@@ -123,8 +124,8 @@ static int write_conditionally(struct node_session *session, struct node_write_r
     return BASE_OK;
 }
 
-/* Chooses the precondition of a mutation whose row the transaction has found absent. If the transaction
- * itself has deleted the row, the committed row must stay as it is now. */
+/* Chooses the precondition of a mutation whose row the transaction has found absent. If the
+ * transaction itself has deleted the row, the committed row must stay as it is now. */
 static int choose_precondition(struct node_session *session, const struct node_write_request *write,
                                struct nodei_target *target, struct nodei_precondition *precondition,
                                struct base_err *err)
@@ -303,8 +304,9 @@ static int write_unconditionally(struct node_session *session, const struct mode
     return rc;
 }
 
-/* Writes each partition that has a precondition with its own lightweight transaction, in the order of
- * `items`, and then the other mutations. Partitions that were written before a failure remain. */
+/* Writes each partition that has a precondition with its own lightweight transaction, in the order
+ * of `items`, and then the other mutations. Partitions that were written before a failure
+ * remain. */
 static int write_partitions(struct node_session *session, const struct model_write *spec,
                             struct item *items, struct item **sorted, bool is_dry_run,
                             struct base_err *err)

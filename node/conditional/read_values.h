@@ -1,6 +1,6 @@
-/* The values that an SQL transaction has read from a cluster, from which the preconditions of its writes
- * are built (preconditions.c). Only cassandra:// needs them.
- * node_txn_note_values() adds them. All functions run on the session's thread. */
+/* The values that an SQL transaction has read from a cluster, from which the preconditions of its
+ * writes are built (preconditions.c). Only cassandra:// needs them. node_txn_note_values() adds
+ * them. All functions run on the session's thread. */
 #ifndef NODE_CONDITIONAL_READ_VALUES_H
 #define NODE_CONDITIONAL_READ_VALUES_H
 

@@ -13,8 +13,8 @@ struct nodei_precondition {
 
 struct nodei_conditional_state {
     struct nodei_read_values *values; /* what SQL has read for preconditions, or NULL */
-    struct nodei_precondition
-        *preconditions; /* txn.tally.precondition_count, by ascending offset */
+    /* There are txn.tally.precondition_count of these, by ascending offset. */
+    struct nodei_precondition *preconditions;
     size_t precondition_cap;
     bool is_local_serial; /* every conditional write requested LOCAL_SERIAL */
 };

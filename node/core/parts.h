@@ -6,8 +6,8 @@
  *
  *   configuration  node->dir, node->location, node->settings, node->uses_environment,
  *                  node->password, node->features
- *   ports          node->log, node->fs, node->owner_fs, node->clock, node->store_clock, node->random,
- *                  node->executor
+ *   ports          node->log, node->fs, node->owner_fs, node->clock, node->store_clock,
+ *                  node->random, node->executor
  *   role           node->coordinator_only, node->is_secondary, node->is_stopping,
  *                  node->remote_owner
  *   data           node->store, node->catalog, node->identity, node->schema, node->schema_epoch,

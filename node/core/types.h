@@ -130,7 +130,8 @@ struct model_table;
 struct node_tracker {
     /* Is called before each read of a standalone store. */
     enum node_isolation (*choose_isolation)(void *ctx);
-    /* Is called before a read of the checked or the conditional protocol. The latter takes no locks. */
+    /* Is called before a read of the checked or the conditional protocol. The latter takes no
+     * locks. */
     enum node_tracking (*choose_tracking)(void *ctx, const struct model_table *table);
     /* Returns how long the session may wait for a lock. */
     uint64_t (*get_busy_timeout_ns)(void *ctx);

@@ -123,8 +123,8 @@ struct node_owner_fs {
     struct node_reserve reserve; /* what `fs` draws on if the disk is full */
 };
 
-/* Returns IO if the file system is armed and the directory is no longer the locked one. Call it before
- * changing the directory by other means than owner_fs->fs. */
+/* Returns IO if the file system is armed and the directory is no longer the locked one. Call it
+ * before changing the directory by other means than owner_fs->fs. */
 BASE_MUST int node_owner_fs_check(const struct node_owner_fs *owner_fs, struct base_err *err);
 /* Calls node_remove_tree() after the check. */
 BASE_MUST int node_owner_fs_remove_tree(const struct node_owner_fs *owner_fs, const char *path,

@@ -294,7 +294,8 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
     BASE_TRY(check_partition_count(session, &tally, err));
     if (checks->cluster_size_max && len > checks->cluster_size_max)
         return nodei_report_cluster_size_exceeded(checks->cluster_size_max, err);
-    /* Unlogged writes and conditional inserts (node/conditional/preconditions.c) are not sent as one batch. */
+    /* Unlogged writes and conditional inserts (node/conditional/preconditions.c) are not sent as
+     * one batch. */
     if (backend->check_batch && !node_session_is_batch_unlogged(session) &&
         !tally.precondition_count)
         BASE_TRY(backend->check_batch(session, &tally, err));

@@ -247,7 +247,8 @@ static void record_statement(struct recorder *r, const struct auth_audit_stateme
         append_heading(r);
     record.batch_id = is_child ? r->batch_id : NULL;
     set_text(r, &record, s->text, !s->tree && !s->access);
-    /* An error may quote a bound value, the data of an access, or another statement of the batch. */
+    /* An error may quote a bound value, the data of an access, or another statement of the
+     * batch. */
     const bool may_quote =
         !is_child && !s->access && (!s->tree || s->tree->bind_count == 0 || r->request->is_prepare);
     authi_audit_record_set_outcome(&record, r->rc, is_child ? NULL : r->err, may_quote);
