@@ -2,7 +2,7 @@
  * values are converted to and from SQL. It is the CQL type, except for the times of a table that
  * SQL or a frame has created, which have one of the instances below.
  *
- * The field `time_form` tells them from the CQL types, to which model_type_copy() reduces them.
+ * The field `time_form` separates them from the CQL types, to which model_type_copy() reduces them.
  * Their values sort and are encoded like those of their `kind`, but only model_sql_to_column() and
  * the functions of this header convert them correctly. Those accept any type, are pure and are
  * thread-safe. */

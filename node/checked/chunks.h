@@ -10,8 +10,8 @@
 struct node_session;
 struct node_write_request;
 
-/* Returns `size` in bytes, or a quarter of the cluster's limit on a transaction if that is less. A node
- * with little memory has a lower limit, which it enforces for a client that connects as a role. */
+/* Returns `size` in bytes, or a quarter of the cluster's limit on a transaction if that is less. A
+ * node with little memory has a lower limit, which it enforces over cassandra://. */
 size_t nodei_fit_chunk(const struct node_session *session, size_t size);
 
 /* The repetitions of one chunk or read. Zero it before the first attempt. */

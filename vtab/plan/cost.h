@@ -16,8 +16,8 @@
 /* The statement names k, search_effort or distance, but the plan has no MATCH, so xFilter always
  * fails. It must lose even to a filtering scan, which may succeed. */
 #define VTABI_COST_WITHOUT_MATCH 1e300
-/* A filtering scan without permission, or VTABI_PLAN_REFUSED. xFilter may fail, so the plan must lose
- * to every order of the join that reads the table by key or by index. */
+/* A filtering scan without permission, or VTABI_PLAN_REFUSED. xFilter may fail, so the plan must
+ * lose to every order of the join that reads the table by key or by index. */
 #define VTABI_COST_REFUSABLE 1e240
 /* A table-valued function without its first argument, as SQLite offers it for an arm of an OR.
  * xFilter fails, so the plan must lose to the one that has the argument. */

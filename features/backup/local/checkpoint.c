@@ -532,8 +532,8 @@ int backup_checkpoint_read_log(struct node *node, uint64_t position, uint64_t ch
     struct lsm_log_cursor cursor = {position, check};
     BASE_TRY(node_cluster_check_ready(node, err));
 
-    /* A follower of release 0.7.0 ignores gains, and would assume that the base and the log have all
-     * rows of a gained range. Ending the log makes it take a new base. */
+    /* A follower of release 0.7.0 ignores gains, and would assume that the base and the log have
+     * all rows of a gained range. Ending the log makes it take a new base. */
     if (!knows_gains && (node_gains_load(node->catalog, out, NULL) != BASE_OK || out->len > 0)) {
         base_buf_reset(out);
         return lsm_shipping_stop(node->store, err);

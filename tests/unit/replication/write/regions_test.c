@@ -413,7 +413,7 @@ TEST(large_requests_leave_small_ones_a_quarter_of_the_limit)
 }
 
 /* dc1 has the write, dc2 rejects it as outdated, and the coordinator is then too busy to replan it.
- * In the first case the client has been told of a commit, and Paxos sees nothing to recover. */
+ * In the first case the commit has been acknowledged, and Paxos sees nothing to recover. */
 TEST_LOOP(refused_replan_leaves_hints, 0, 2)
 {
     struct wt_write t;
