@@ -13,7 +13,6 @@
 #include "cli/core/http.h"
 #include "features/admin/admin.h"
 #include "features/driver/driver.h"
-#include "node/client.h"
 #include "node/query/keyspace.h"
 
 enum { PROBE_TIMEOUT_MS = 10000 };

@@ -8,7 +8,6 @@
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/sql/text/token.h"
-#include "node/query/create_table.h"
 #include "node/query/keyspace.h"
 #include "vtab/schema/mirror.h"
 

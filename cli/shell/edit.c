@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <histedit.h>
 #include <signal.h>
-#include <unistd.h>
 
 enum { HISTORY_SIZE = 1000 };
 

@@ -5,7 +5,6 @@
 
 #include "features/admin/monitor.h"
 #include "features/admin/render/render.h"
-#include "net/api_client.h"
 #include "replication/replication.h"
 
 /* A point is late after two intervals and SLACK_S. */

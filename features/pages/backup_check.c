@@ -3,7 +3,6 @@
 #include "features/pages/backup_check.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 #include "features/pages/client.h"

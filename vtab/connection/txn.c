@@ -29,7 +29,6 @@
 
 #include "base/consistency.h"
 #include "model/schema/legacy.h"
-#include "model/schema/sql_definition.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
 #include "vtab/connection/mixed.h"

@@ -34,7 +34,6 @@
 #include "model/row/index_terms.h"
 #include "vtab/plan/cost.h"
 #include "vtab/plan/plan_private.h"
-#include "vtab/sqlite/collation.h"
 
 #define TOKEN_COLUMNS_MAX 8
 #define WHOLE_LISTS_END 32 /* SQLite passes an IN list whole only as an argument before this one */

@@ -1,7 +1,6 @@
 /* The planner's part of a vector search: MATCH, and the hidden columns k, search_effort and
  * distance. The keys and filters are planned as in any other query (plan.c). */
 #include "vtab/plan/cost.h"
-#include "vtab/plan/terms.h"
 
 #define SEARCH_COST 1000.0
 #define COST_FACTOR_PER_TERM 1.15 /* SQLite rounds costs to steps of up to an eighth */

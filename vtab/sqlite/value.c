@@ -1,9 +1,6 @@
 /* Conversions of values, result codes and messages between SQLite and Ringlet (value.h). */
 #include "vtab/sqlite/value.h"
 
-#include <stdatomic.h>
-
-#include "base/checksum.h"
 #include "model/schema/table.h"
 #include "model/sql/column.h"
 #include "model/sql/time.h"

@@ -5,7 +5,6 @@
 
 #include "features/backup/copy/copy_private.h"
 #include "model/row/mutation.h"
-#include "model/row/read.h"
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/core/parts.h"

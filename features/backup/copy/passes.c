@@ -7,7 +7,6 @@
 #include "model/schema/sql_definition.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
-#include "node/query/verdicts.h"
 #include "node/serial/isolation.h"
 
 #define PAUSE_US 200000 /* between two passes */

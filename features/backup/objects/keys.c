@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include "base/hex.h"
-#include "node/os/host.h"
 
 struct key_file {
     uint8_t recipient[BACKUP_KEY_SIZE], signer[BACKUP_KEY_SIZE], secret[BACKUP_KEY_SIZE];
