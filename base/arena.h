@@ -13,12 +13,15 @@ struct base_arena {
     uint8_t *next; /* next free byte */
     uint8_t *end;  /* end of the current chunk */
     struct base_arena_chunk *chunks;
-    size_t chunk_size; /* minimum size of the next chunk */
+    size_t chunk_size; /* minimum size of the next chunk; 0 selects the smallest size */
     size_t size_bytes; /* total size of all chunks */
 };
 
 void base_arena_init(struct base_arena *arena);
 void base_arena_fini(struct base_arena *arena); /* Frees all chunks. The arena may be used again. */
+/* Declares `name` as an empty local arena, which is freed when it goes out of scope. A `goto` must
+ * not skip the declaration. */
+#define BASE_AUTO_ARENA(name) __attribute__((cleanup(base_arena_fini))) struct base_arena name = {0}
 /* Releases all allocations but keeps one chunk, so that a request loop does not call malloc(). */
 void base_arena_reset(struct base_arena *arena);
 /* Allocates from a new chunk. This is the slow path of base_arena_alloc_aligned(). */

@@ -71,6 +71,11 @@ static inline struct base_buf base_buf_fixed(void *bytes, size_t size)
 }
 /* Frees the data and leaves an empty buffer with the same limit. */
 void base_buf_fini(struct base_buf *buf);
+/* Declares `name` as an empty local buffer, which is freed when it goes out of scope. A function
+ * can therefore return early, for example with BASE_TRY(). A `goto` must not skip the declaration.
+ */
+#define BASE_AUTO_BUF(name, limit)                                                                 \
+    __attribute__((cleanup(base_buf_fini))) struct base_buf name = {.len_max = (limit)}
 /* Ensures capacity for `extra` more bytes without changing `len`. Fails with NOMEM or LIMIT. */
 int base_buf_grow(struct base_buf *buf, size_t extra);
 static inline int base_buf_reserve(struct base_buf *buf, size_t extra)

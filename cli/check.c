@@ -33,13 +33,11 @@ struct check {
 
 static void print_json_string(const char *text)
 {
-    struct base_buf quoted;
-    base_buf_init(&quoted, FILE_SIZE_MAX);
+    BASE_AUTO_BUF(quoted, FILE_SIZE_MAX);
     if (base_json_put_string(&quoted, base_slice_str(text)) == BASE_OK)
         fwrite(quoted.data, 1, quoted.len, stdout);
     else
         fputs("null", stdout);
-    base_buf_fini(&quoted);
 }
 
 static void report(const struct check *c, const char *level, const char *message)
@@ -228,10 +226,9 @@ static int check_statement(struct check *c, struct base_slice text, struct base_
 {
     struct cql_statement *s;
     struct base_err ignored = {0};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     int rc = run_statement(c, text, err);
 
-    base_arena_init(&arena);
     if (cql_parse(&arena, text, &s, &ignored) == BASE_OK) {
         if (rc != BASE_OK && supply_keyspace(c, s)) {
             base_err_clear(err);
@@ -246,7 +243,6 @@ static int check_statement(struct check *c, struct base_slice text, struct base_
              s->kind == CQL_CREATE_KEYSPACE && (entry = find_dropped(c, s->target.name));)
             *entry = ' ';
     }
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -318,15 +314,13 @@ static int read_script(const char *path, struct base_buf *out, struct base_err *
 
 static int check_file(struct check *c, const char *path, struct base_err *err)
 {
-    struct base_buf text;
-    base_buf_init(&text, FILE_SIZE_MAX);
+    BASE_AUTO_BUF(text, FILE_SIZE_MAX);
     c->path = path;
     int rc = read_script(path, &text, err);
     if (text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0) /* a byte order mark */
         memset(text.data, ' ', 3);
     if (rc == BASE_OK)
         rc = check_script(c, base_buf_view(&text), err);
-    base_buf_fini(&text);
     return rc;
 }
 

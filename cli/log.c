@@ -47,7 +47,6 @@ static bool is_journal(void)
 /* Writes one message to stderr in the selected format. */
 static void put_line(enum base_log_level level, const char *text)
 {
-    struct base_buf line;
     struct timespec now;
     struct tm utc;
     char time[40];
@@ -65,12 +64,11 @@ static void put_line(enum base_log_level level, const char *text)
         return;
     }
 
-    base_buf_init(&line, (size_t)1 << 16);
+    BASE_AUTO_BUF(line, (size_t)1 << 16);
     if (base_buf_printf(&line, "{\"time\": \"%s\", \"level\": \"%s\", \"message\": ", time,
                         level_names[level]) == BASE_OK &&
         base_json_put_string(&line, base_slice_str(text)) == BASE_OK)
         fprintf(stderr, "%.*s}\n", BASE_SLICE_ARG(base_buf_view(&line)));
-    base_buf_fini(&line);
 }
 
 /* Ends the window of `k`: prints the number of suppressed messages, if any, and frees the slot. */

@@ -141,13 +141,12 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
 {
     static struct arguments a;
     struct node_daemon_config config = {0};
-    struct base_buf text;
     struct base_json_writer json;
     struct base_err err = {0};
     const char *only = argc > 0 && argv[0][0] != '-' ? argv[0] : NULL;
     BASE_TRY(parse_options(command, argc - (only != NULL), argv + (only != NULL), &a, &config));
 
-    base_buf_init(&text, (size_t)1 << 20);
+    BASE_AUTO_BUF(text, (size_t)1 << 20);
     base_json_writer_init(&json, &text);
     base_json_open_array(&json, NULL);
     int rc = node_config_list_options(&config, only, options->json ? put_option : print_option,
@@ -156,6 +155,5 @@ int cli_config(const struct cli_options *options, const struct cli_command *comm
 
     if (rc == BASE_OK && options->json && (rc = base_json_finish(&json)) == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&text)));
-    base_buf_fini(&text);
     return rc == BASE_OK ? CLI_OK : cli_fail(&err);
 }

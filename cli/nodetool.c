@@ -20,8 +20,7 @@ enum { RESPONSE_SIZE_MAX = 64 << 20, STOP_POLL_NS = 20 * 1000 * 1000 };
 int cli_nodetool_show(const struct cli_options *options, const char *name, struct base_slice json,
                       bool uses_units, struct base_err *err)
 {
-    struct base_buf text;
-    base_buf_init(&text, RESPONSE_SIZE_MAX);
+    BASE_AUTO_BUF(text, RESPONSE_SIZE_MAX);
     int rc = BASE_OK;
     if (options->json)
         rc = base_buf_printf(&text, "%.*s\n", BASE_SLICE_ARG(json));
@@ -29,7 +28,6 @@ int cli_nodetool_show(const struct cli_options *options, const char *name, struc
         rc = admin_render(name, json, uses_units, &text, err);
     if (rc == BASE_OK && text.len && fwrite(text.data, 1, text.len, stdout) != text.len)
         rc = base_err_set(err, BASE_E_IO, "cannot write to standard output");
-    base_buf_fini(&text);
     return rc;
 }
 
@@ -49,9 +47,8 @@ static int send_command(const struct cli_options *options, const char *name, int
                         const char *token, struct base_buf *json, struct base_err *err)
 {
     struct net_api_command command = {.name = name};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_buf url;
-    base_arena_init(&arena);
     base_buf_init_in_arena(&url, &arena, 65536);
     base_buf_record(&url, cli_put_url(options, &url));
     int rc = net_api_join_arguments((const char *const *)argv, (size_t)argc, &arena,
@@ -67,7 +64,6 @@ static int send_command(const struct cli_options *options, const char *name, int
                                         .name = name};
     if (rc == BASE_OK)
         rc = cli_send_request(options, &request, json, err);
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -100,8 +96,7 @@ static int send_as_role(const struct cli_options *options, const char *name, int
                         struct base_buf *json, struct base_err *err)
 {
     char token[NET_SECRET_LEN_MAX + 1];
-    struct base_buf url;
-    base_buf_init(&url, 400);
+    BASE_AUTO_BUF(url, 400);
     int rc = cli_put_url(options, &url) == BASE_OK && base_buf_put_u8(&url, 0) == BASE_OK
                  ? cli_log_in(options, (const char *)url.data, token, err)
                  : base_err_set(err, BASE_E_LIMIT, "the host name is too long");
@@ -109,7 +104,6 @@ static int send_as_role(const struct cli_options *options, const char *name, int
         rc = send_command(options, name, argc, argv, token, json, err);
         cli_log_out(options, (const char *)url.data, token);
     }
-    base_buf_fini(&url);
     return rc;
 }
 
@@ -235,8 +229,7 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
 
     struct cli_options effective = *options;
     effective.json |= arguments.json;
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
 
     int rc = fetch_result(&effective, command->name, &arguments, &arena, &json, &err);
     const bool is_usage_error = rc == BASE_E_SYNTAX;
@@ -248,7 +241,6 @@ int cli_nodetool(const struct cli_options *options, const struct cli_command *co
         rc = base_err_set(&err, BASE_E_CORRUPT, "verify: found corrupt or missing data");
 
     base_buf_fini(&json);
-    base_arena_fini(&arena);
 
     if (rc == BASE_OK)
         return CLI_OK;

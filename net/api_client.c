@@ -143,12 +143,10 @@ int net_api_get_outcome(const struct net_http_call *call, struct base_err *err)
                    : status == 504 ? BASE_E_TIMEOUT
                                    : BASE_E_INVALID;
 
-    struct base_buf text;
-    base_buf_init(&text, 2 * BASE_ERR_TEXT_SIZE);
+    BASE_AUTO_BUF(text, 2 * BASE_ERR_TEXT_SIZE);
     if (base_json_get_string(base_buf_view(&call->response_body), "error", &text) == BASE_OK)
         base_err_set(err, rc, "%.*s", BASE_SLICE_ARG(text));
     else
         base_err_set(err, rc, "%s: HTTP status %u", call->url, status);
-    base_buf_fini(&text);
     return rc;
 }

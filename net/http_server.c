@@ -973,8 +973,7 @@ static unsigned http_status(int code)
 
 void net_http_respond_error(struct net_http_request *request, const struct base_err *err)
 {
-    struct base_buf body;
-    base_buf_init(&body, 16384);
+    BASE_AUTO_BUF(body, 16384);
     base_buf_addf(&body, "{\"error\": ");
     base_buf_record(&body, base_json_put_string(&body, base_slice_str(base_err_text(err))));
     base_buf_addf(&body, "}\n");
@@ -982,5 +981,4 @@ void net_http_respond_error(struct net_http_request *request, const struct base_
                                  ? base_buf_view(&body)
                                  : BASE_SLICE_LIT("{\"error\": \"out of memory\"}\n");
     net_http_respond(request, http_status(base_err_code(err)), "application/json", text);
-    base_buf_fini(&body);
 }

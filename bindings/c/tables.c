@@ -26,13 +26,11 @@ static bool add_definition(const struct model_schema *schema, const struct model
         return stored.len > 0;
 
     struct sql_definition definition = {0};
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     const int rc = sql_definition_complete(&arena, schema, table, &definition, NULL);
     if (rc == BASE_OK)
         base_buf_add_slice(out, definition.arguments);
     base_buf_record(out, rc == BASE_E_NOMEM ? rc : BASE_OK);
-    base_arena_fini(&arena);
     return rc == BASE_OK;
 }
 
@@ -40,8 +38,7 @@ static int report_table(struct node *node, const struct model_schema *schema,
                         const struct model_table *table,
                         void (*each)(void *, const struct ringlet_table_info *), void *context)
 {
-    struct base_buf text;
-    base_buf_init(&text, TEXT_SIZE_MAX);
+    BASE_AUTO_BUF(text, TEXT_SIZE_MAX);
     base_buf_addf(&text, "%.*s%c%.*s%c", BASE_SLICE_ARG(table->keyspace), 0,
                   BASE_SLICE_ARG(table->name), 0);
     const size_t start = text.len;
@@ -55,7 +52,6 @@ static int report_table(struct node *node, const struct model_schema *schema,
         each(context, &(struct ringlet_table_info){p, p + table->keyspace.len + 1,
                                                    has_definition ? p + start : NULL,
                                                    is_owned(node, table)});
-    base_buf_fini(&text);
     return rc;
 }
 

@@ -286,10 +286,9 @@ static void print_table(const struct backup_summary *all, size_t count)
 static int list_backups(struct request *r, struct base_err *err)
 {
     struct base_json_writer *json = &r->job.json;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct backup_summary *all;
     size_t count, bad_count = 0;
-    base_arena_init(&arena);
 
     int rc = backup_list(r->job.dest, &arena, &all, &count, err);
     if (rc == BASE_OK)
@@ -309,7 +308,6 @@ static int list_backups(struct request *r, struct base_err *err)
 
     if (bad_count > 0)
         rc = base_err_set(err, BASE_E_CORRUPT, "unusable manifests: %zu of %zu", bad_count, count);
-    base_arena_fini(&arena);
     return rc;
 }
 

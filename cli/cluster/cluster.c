@@ -669,8 +669,7 @@ static int parse_setting(struct job *job, const char *text)
             return cli_usage(job->command, "cannot set %s: it is managed by ringlet cluster",
                              managed_options[i]);
 
-    struct base_buf all;
-    base_buf_init(&all, sizeof job->settings - 1);
+    BASE_AUTO_BUF(all, sizeof job->settings - 1);
     base_buf_addf(&all, "%s%.*s: ", job->settings, (int)len, text);
     /* a JSON string is a YAML string */
     base_buf_record(&all, base_json_put_string(&all, base_slice_str(equals + 1)));
@@ -678,7 +677,6 @@ static int parse_setting(struct job *job, const char *text)
 
     const int rc = base_buf_end(&all);
     snprintf(job->settings, sizeof job->settings, "%.*s", BASE_SLICE_ARG(base_buf_view(&all)));
-    base_buf_fini(&all);
     return rc == BASE_OK
                ? CLI_OK
                : cli_usage(job->command, "--set %.*s: %s", (int)len, text, base_err_describe(rc));

@@ -72,9 +72,8 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
 {
     char path[CLI_CLUSTER_PATH_MAX];
     struct base_json_writer json;
-    struct base_buf text;
+    BASE_AUTO_BUF(text, FILE_SIZE_MAX);
 
-    base_buf_init(&text, FILE_SIZE_MAX);
     base_json_writer_init(&json, &text);
 
     base_json_open_object(&json, NULL);
@@ -98,21 +97,17 @@ int cli_cluster_save(const struct cli_cluster *cluster, struct base_err *err)
 
     base_buf_record(&text, base_json_finish(&json));
     base_buf_add_u8(&text, '\n');
-    const int rc = write_file(make_cluster_path(cluster, "cluster.json", path), &text, err);
-    base_buf_fini(&text);
-    return rc;
+    return write_file(make_cluster_path(cluster, "cluster.json", path), &text, err);
 }
 
 /* Copies the string member `key` of a JSON object to `out`. Returns false if it is missing, empty
  * or too long, or contains a NUL. */
 static bool get_str(struct base_slice json, const char *key, char *out, size_t size)
 {
-    struct base_buf text;
-    base_buf_init(&text, size - 1);
+    BASE_AUTO_BUF(text, size - 1);
     bool ok = base_json_get_string(json, key, &text) == BASE_OK && text.len > 0 &&
               !memchr(text.data, 0, text.len);
     snprintf(out, size, "%.*s", ok ? (int)text.len : 0, (const char *)text.data);
-    base_buf_fini(&text);
     return ok;
 }
 
@@ -186,11 +181,10 @@ static int read_file(const char *path, struct base_buf *text, struct base_err *e
 int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err)
 {
     char path[CLI_CLUSTER_PATH_MAX], real[CLI_CLUSTER_PATH_MAX];
-    struct base_buf text;
+    BASE_AUTO_BUF(text, FILE_SIZE_MAX);
     if (realpath(cluster->dir, real))
         snprintf(cluster->dir, sizeof cluster->dir, "%s", real);
     make_cluster_path(cluster, "cluster.json", path);
-    base_buf_init(&text, FILE_SIZE_MAX);
     int rc = read_file(path, &text, err);
     if (rc == BASE_E_NOTFOUND)
         rc = base_err_set(err, rc,
@@ -199,7 +193,6 @@ int cli_cluster_load(struct cli_cluster *cluster, struct base_err *err)
                           cluster->dir);
     else if (rc == BASE_OK)
         rc = parse_cluster(cluster, base_buf_view(&text), path, err);
-    base_buf_fini(&text);
     return rc;
 }
 
@@ -313,8 +306,7 @@ static int make_configuration(const struct cli_cluster *cluster,
                               const struct cli_cluster_node *node, const char *path,
                               struct base_err *err)
 {
-    struct base_buf text;
-    base_buf_init(&text, FILE_SIZE_MAX);
+    BASE_AUTO_BUF(text, FILE_SIZE_MAX);
 
     base_buf_addf(
         &text, "# %s, made by ringlet cluster. See docs/operations.md\ncluster_name: ", node->name);
@@ -337,9 +329,7 @@ static int make_configuration(const struct cli_cluster *cluster,
         base_buf_addf(&text, "\nauto_snapshot: false");
     base_buf_addf(&text, "\n%s", cluster->settings);
 
-    const int rc = write_file(path, &text, err);
-    base_buf_fini(&text);
-    return rc;
+    return write_file(path, &text, err);
 }
 
 int cli_cluster_make_node(const struct cli_cluster *cluster, const struct cli_cluster_node *node,

@@ -135,7 +135,8 @@ static int check_cql_port(const struct cli_cluster *cluster, const struct cli_cl
 int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_cluster_node *node,
                            struct base_err *err)
 {
-    struct base_buf response_body, dir;
+    BASE_AUTO_BUF(dir, CLI_CLUSTER_PATH_MAX);
+    struct base_buf response_body;
     unsigned status;
     int errnum = 0;
 
@@ -145,7 +146,6 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
         return base_err_set(err, base_err_from_errno(errnum), "%s cannot listen on %s:%u: %s",
                             node->name, node->address, cluster->port, strerror(errnum));
 
-    base_buf_init(&dir, CLI_CLUSTER_PATH_MAX);
     int rc = http_get(cluster, node, "/api/v1/info", &response_body, &status, NULL);
     struct base_slice pid = base_json_member(base_buf_view(&response_body), "process_id");
     if (rc == BASE_OK && pid.len &&
@@ -162,7 +162,6 @@ int cli_cluster_check_port(const struct cli_cluster *cluster, const struct cli_c
                           "and stop it, or use another port (ringlet --port 7100 cluster create)",
                           node->address, cluster->port, cluster->port);
 
-    base_buf_fini(&dir);
     base_buf_fini(&response_body);
     return rc;
 }
@@ -372,10 +371,9 @@ void cli_cluster_show_json(const struct cli_cluster *cluster)
 {
     struct cli_cluster_status_report report;
     struct base_json_writer json;
-    struct base_buf text;
+    BASE_AUTO_BUF(text, 1 << 20);
 
     cli_cluster_status_report(cluster, &report);
-    base_buf_init(&text, 1 << 20);
     base_json_writer_init(&json, &text);
 
     base_json_open_object(&json, NULL);
@@ -407,5 +405,4 @@ void cli_cluster_show_json(const struct cli_cluster *cluster)
 
     if (base_json_finish(&json) == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&text)));
-    base_buf_fini(&text);
 }

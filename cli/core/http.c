@@ -115,12 +115,11 @@ int cli_log_in(const struct cli_options *options, const char *node_url,
                char token[NET_SECRET_LEN_MAX + 1], struct base_err *err)
 {
     char url[512];
-    struct base_buf body, response, text;
+    BASE_AUTO_BUF(body, 8192);
+    BASE_AUTO_BUF(response, 0);
+    BASE_AUTO_BUF(text, NET_TOKEN_LEN + 8);
 
     snprintf(url, sizeof url, "%s/api/v1/login", node_url);
-    base_buf_init(&body, 8192);
-    base_buf_init(&response, 0);
-    base_buf_init(&text, NET_TOKEN_LEN + 8);
 
     int rc = put_login(options, &body, err);
     const struct cli_request request = {
@@ -141,9 +140,6 @@ int cli_log_in(const struct cli_options *options, const char *node_url,
 
     if (body.len)
         explicit_bzero(body.data, body.len);
-    base_buf_fini(&text);
-    base_buf_fini(&response);
-    base_buf_fini(&body);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "log in as %s", options->username);
 }
 

@@ -240,8 +240,7 @@ static int run_history(struct job *job, struct base_err *err)
 static int show_writers(struct job *job, struct base_err *err)
 {
     char name[MODEL_DB_NAME_SIZE], leader[MODEL_DB_NAME_SIZE];
-    struct base_buf names;
-    base_buf_init(&names, SIZE_MAX / 2);
+    BASE_AUTO_BUF(names, SIZE_MAX / 2);
     const int rc = pages_list_writers(job->db, &names, leader, err);
     if (leader[0]) {
         base_json_str(&job->output.json, "leader", pages_sanitize_name(leader, name));
@@ -256,7 +255,6 @@ static int show_writers(struct job *job, struct base_err *err)
         print(job, "%s %s the lock.\n", name, at ? "waits for" : "holds");
     }
     base_json_close_array(&job->output.json);
-    base_buf_fini(&names);
     return rc;
 }
 

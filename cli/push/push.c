@@ -241,15 +241,13 @@ static int print_status(void *job, const struct push_status *s)
 
 static int print_reject(void *job, const struct push_reject *reject)
 {
-    struct base_buf key;
-    base_buf_init(&key, LINE_LEN_MAX);
+    BASE_AUTO_BUF(key, LINE_LEN_MAX);
     int rc = push_put_reject_key(reject, &key);
 
     const struct member members[] = {{"rejected_key", 0, base_buf_view(&key)},
                                      {"reason", 0, as_text(reject->reason)}};
     if (rc == BASE_OK)
         rc = print_record(job, push_get_sql_name(reject->table), members, BASE_COUNT(members));
-    base_buf_fini(&key);
     return rc;
 }
 

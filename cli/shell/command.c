@@ -168,7 +168,7 @@ static void print_replicas(const struct driver_ring *ring, const uint16_t *repli
 /* Handles "SHOW REPLICAS token [keyspace]". */
 static void show_replicas(struct cli_shell *shell, const struct words *w)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_buf keyspace;
     struct driver_ring ring;
     struct driver_replication replication;
@@ -185,7 +185,6 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         return;
     }
 
-    base_arena_init(&arena);
     base_buf_init_in_arena(&keyspace, &arena, 65536);
     int rc = w->count == 4 ? cli_token_identifier(&w->at[3], &keyspace) : BASE_OK;
     const char *name = w->count == 4 ? (const char *)keyspace.data : shell->keyspace;
@@ -206,8 +205,6 @@ static void show_replicas(struct cli_shell *shell, const struct words *w)
         print_replicas(&ring, replicas,
                        driver_ring_replicas(&ring, &replication, token, replicas, ring.node_count));
     }
-
-    base_arena_fini(&arena);
 }
 
 static void handle_show(struct cli_shell *shell, const struct words *w)
@@ -242,16 +239,14 @@ static void handle_show(struct cli_shell *shell, const struct words *w)
  * NULL if the token is not a string literal. */
 static char *parse_path(const struct cli_token *token)
 {
-    struct base_buf text;
+    BASE_AUTO_BUF(text, 65536);
     const char *home = getenv("HOME");
     char *path = NULL;
-    base_buf_init(&text, 65536);
     if (token->kind == CLI_TOKEN_STRING && cli_token_unquote(token, &text) == BASE_OK) {
         const bool is_home = home && text.data[0] == '~' && (text.data[1] == '/' || !text.data[1]);
         if (asprintf(&path, "%s%s", is_home ? home : "", text.data + is_home) < 0)
             path = NULL;
     }
-    base_buf_fini(&text);
     return path;
 }
 

@@ -54,17 +54,15 @@ static void offer_words(struct context *c, const char *words)
 /* Offers an identifier, quoted if CQL requires it, followed by `suffix`. */
 static void offer_name(struct context *c, struct base_slice name, const char *suffix)
 {
-    struct base_buf text;
+    BASE_AUTO_BUF(text, 65536);
     bool is_unquoted = name.len > 0 && (islower(name.data[0]) != 0);
     for (size_t i = 0; i < name.len; i++)
         is_unquoted =
             is_unquoted && (islower(name.data[i]) || isdigit(name.data[i]) || name.data[i] == '_');
-    base_buf_init(&text, 65536);
     int rc =
         base_buf_printf(&text, is_unquoted ? "%.*s%s" : "\"%.*s\"%s", BASE_SLICE_ARG(name), suffix);
     if (rc == BASE_OK)
         offer_word(c, base_buf_view(&text));
-    base_buf_fini(&text);
 }
 
 /* Offers each value of `column` of a schema table as a name, followed by `suffix`. */

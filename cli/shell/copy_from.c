@@ -470,15 +470,10 @@ static int put_batch(const struct import *im, const struct cql_execute *insert)
                                       .statement_count = 1,
                                       .options.consistency = insert->options.consistency};
 
-    struct base_arena arena;
-    base_arena_init(&arena);
-    int rc = add_delete(im, &arena, true, statements, &batch.statement_count);
-    if (rc == BASE_OK)
-        rc = add_delete(im, &arena, false, statements, &batch.statement_count);
-    if (rc == BASE_OK)
-        rc = cql_put_batch(&cql->out.bytes, cql->version, &batch);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_AUTO_ARENA(arena);
+    BASE_TRY(add_delete(im, &arena, true, statements, &batch.statement_count));
+    BASE_TRY(add_delete(im, &arena, false, statements, &batch.statement_count));
+    return cql_put_batch(&cql->out.bytes, cql->version, &batch);
 }
 
 /* Queues the request for the row in slot `index`, and counts the attempt. */

@@ -148,15 +148,13 @@ static int fetch_page(struct cli_copy *c, struct base_arena *arena, const struct
 
 static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *err)
 {
-    struct base_arena arena;
-    struct base_buf text, paging_state_copy;
+    BASE_AUTO_ARENA(arena);
+    BASE_AUTO_BUF(text, 1 << 20);
+    BASE_AUTO_BUF(paging_state_copy, 1 << 20);
     struct driver_reply reply;
 
     c->format.float_digits = (unsigned)c->float_digits;
     c->format.double_digits = (unsigned)c->double_digits;
-    base_arena_init(&arena);
-    base_buf_init(&text, 1 << 20);
-    base_buf_init(&paging_state_copy, 1 << 20);
 
     int rc = make_query(c, &text), timeout_ms = c->shell->cql.config.request_timeout_ms;
     c->shell->cql.config.request_timeout_ms = (int)(c->page_timeout_s * 1000);
@@ -181,9 +179,6 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
     }
 
     c->shell->cql.config.request_timeout_ms = timeout_ms;
-    base_buf_fini(&paging_state_copy);
-    base_buf_fini(&text);
-    base_arena_fini(&arena);
     return rc;
 }
 

@@ -110,7 +110,7 @@ static void show_rows(struct cli_shell *shell, struct base_arena *arena,
 
 void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     struct base_err err = {0};
     struct base_slice rest = statement;
@@ -126,7 +126,6 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     query.options.consistency = BASE_CL_LOCAL_ONE;
     query.options.has_page_size = false; /* fetch the whole result without paging */
 
-    base_arena_init(&arena);
     int rc = driver_query(&shell->cql, &arena, &query, false, &reply, &err);
     if (rc != BASE_OK)
         cli_shell_report_request_failure(shell, rc, &err);
@@ -141,5 +140,4 @@ void cli_shell_describe(struct cli_shell *shell, struct base_slice statement)
     }
 
     fflush(shell->out);
-    base_arena_fini(&arena);
 }

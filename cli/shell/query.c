@@ -311,12 +311,11 @@ static bool begins_with(struct base_slice s, const char *word)
 
 void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     struct cql_query query = cli_shell_make_query(shell, statement);
     bool in_traces = shell->keyspace && strcmp(shell->keyspace, "system_traces") == 0;
 
-    base_arena_init(&arena);
     bool tracing =
         shell->tracing && !in_traces && !memmem(statement.data, statement.len, "system_traces", 13);
 
@@ -342,5 +341,4 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
     }
 
     fflush(shell->out);
-    base_arena_fini(&arena);
 }

@@ -125,10 +125,8 @@ int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
         return base_err_wrap(err, rc, "log in with -u and -p");
     if (rc != BASE_OK)
         return rc;
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     rc = set_up_connection(shell, &arena, err);
-    base_arena_fini(&arena);
     if (rc != BASE_OK)
         driver_close(&shell->cql);
     shell->lost = rc != BASE_OK;

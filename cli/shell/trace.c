@@ -22,12 +22,10 @@ struct session {
 
 static void format_inet(struct base_slice value, char out[64])
 {
-    struct base_buf text;
-    base_buf_init(&text, 256);
+    BASE_AUTO_BUF(text, 256);
     out[0] = 0;
     if (model_value_to_text(model_type_scalar(MODEL_TYPE_INET), value, &text, NULL) == BASE_OK)
         snprintf(out, 64, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
-    base_buf_fini(&text);
 }
 
 static int load_session(struct cli_shell *shell, struct base_arena *arena, struct session *s,
@@ -145,12 +143,11 @@ static int show_trace(struct cli_shell *shell, struct base_arena *arena, const s
 
 void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wait)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_err err = {0};
     struct session s = {0};
 
     base_uuid_print(id, s.id);
-    base_arena_init(&arena);
     int rc = load_session(shell, &arena, &s, &err);
 
     for (int waited = 0, pause = 2;
@@ -174,6 +171,4 @@ void cli_shell_show_trace(struct cli_shell *shell, struct base_uuid id, bool wai
         rc = show_trace(shell, &arena, &s, &err);
     if (rc != BASE_OK)
         cli_shell_fail(shell, "Unable to fetch query trace: %s", err.text);
-
-    base_arena_fini(&arena);
 }

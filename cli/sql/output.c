@@ -239,8 +239,7 @@ static int show_changes(struct result_printer *printer, struct base_err *err)
 
 static int show_json(struct result_printer *printer, struct base_err *err)
 {
-    struct base_buf line;
-    base_buf_init(&line, CELL_SIZE_MAX);
+    BASE_AUTO_BUF(line, CELL_SIZE_MAX);
 
     const char *text = sqlite3_sql(printer->statement);
     text = base_redact_statement(&printer->arena, base_slice_str(text + strspn(text, " \t\r\n")));
@@ -259,18 +258,15 @@ static int show_json(struct result_printer *printer, struct base_err *err)
         puts("}");
         printer->sql->is_json_line_open = false;
     }
-    base_buf_fini(&line);
     return rc;
 }
 
 void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err)
 {
-    struct base_buf text;
-    base_buf_init(&text, CELL_SIZE_MAX);
+    BASE_AUTO_BUF(text, CELL_SIZE_MAX);
     if (base_json_put_string(&text, base_slice_str(base_err_text(err))) == BASE_OK)
         printf("%s\"error\":%.*s}\n", sql->is_json_line_open ? "," : "{",
                BASE_SLICE_ARG(base_buf_view(&text)));
-    base_buf_fini(&text);
 }
 
 /* CSV output. As in PostgreSQL, NULL is an empty field and an empty string is quoted. */
@@ -313,9 +309,8 @@ static int print_csv_line(struct result_printer *printer, bool is_header, struct
 
 static int show_csv(struct result_printer *printer, struct base_err *err)
 {
-    struct base_buf line;
+    BASE_AUTO_BUF(line, CELL_SIZE_MAX);
     bool row;
-    base_buf_init(&line, CELL_SIZE_MAX);
     int rc = step_statement(printer, &row, err);
     for (bool is_header = true; rc == BASE_OK && (is_header || row); is_header = false) {
         rc = print_csv_line(printer, is_header, &line);
@@ -324,7 +319,6 @@ static int show_csv(struct result_printer *printer, struct base_err *err)
         else if (!is_header)
             rc = step_statement(printer, &row, err);
     }
-    base_buf_fini(&line);
     return rc;
 }
 

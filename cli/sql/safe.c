@@ -238,13 +238,11 @@ static int remove_function(sqlite3 *db, const struct function *function)
 
 static int remove_forbidden_functions(sqlite3 *db)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct function *list = NULL;
-    base_arena_init(&arena);
     int rc = list_forbidden_functions(db, &arena, &list);
     for (; list && rc == SQLITE_OK; list = list->next)
         rc = remove_function(db, list);
-    base_arena_fini(&arena);
     return rc;
 }
 

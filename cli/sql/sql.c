@@ -243,13 +243,12 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
  * memory. */
 static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct base_err *err)
 {
-    struct base_buf pending;
+    BASE_AUTO_BUF(pending, 1 << 30);
     char *line = NULL;
     size_t cap = 0;
     ssize_t n;
     int rc = BASE_OK;
 
-    base_buf_init(&pending, 1 << 30);
     while (rc == BASE_OK && (n = getline(&line, &cap, file)) > 0) {
         rc = base_buf_put(&pending, line, (size_t)n + 1);
         if (rc != BASE_OK)
@@ -267,7 +266,6 @@ static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct ba
     if (rc == BASE_OK && pending.len)
         rc = run_statements(sql, (const char *)pending.data, err);
 
-    base_buf_fini(&pending);
     free(line);
     return rc;
 }
@@ -351,8 +349,7 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
         return open_directory(sql, target, err);
 
     sql->is_cluster = true;
-    struct base_buf url;
-    base_buf_init(&url, 4096);
+    BASE_AUTO_BUF(url, 4096);
     int rc = target ? base_buf_put_str(&url, target) : cli_put_client_url(options, &url);
     if (rc == BASE_OK)
         rc = base_buf_put_u8(&url, 0);
@@ -361,7 +358,6 @@ static int open_location(struct cli_sql *sql, const struct cli_options *options,
     else
         rc = connect_to_url(sql, options, (const char *)url.data, err);
 
-    base_buf_fini(&url);
     return rc;
 }
 

@@ -282,11 +282,10 @@ static int prepare_statement(struct cli_stress_workload *w, struct cli_stress_st
 int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct driver_connection *cql,
                                 struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     int rc = BASE_OK;
 
-    base_arena_init(&arena);
     for (size_t i = 0; rc == BASE_OK && i < w->statement_count; i++) {
         const struct cli_stress_statement *s = &w->statements[i];
         rc = driver_prepare(cql, &arena, base_slice_str(s->text), &reply, err);
@@ -299,7 +298,6 @@ int cli_stress_workload_prepare(const struct cli_stress_workload *w, struct driv
                               s->name);
     }
 
-    base_arena_fini(&arena);
     return rc;
 }
 

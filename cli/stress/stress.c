@@ -243,11 +243,10 @@ static int show_json(const struct cli_stress_workload *work,
                      const struct cli_stress_cluster *cluster, const struct result *r,
                      struct base_err *err)
 {
-    struct base_buf out;
+    BASE_AUTO_BUF(out, 1 << 20);
     struct base_json_writer w;
     uint64_t sum = operations(&r->total);
 
-    base_buf_init(&out, 1 << 20);
     base_json_writer_init(&w, &out);
     base_json_open_object(&w, NULL);
 
@@ -284,7 +283,6 @@ static int show_json(const struct cli_stress_workload *work,
     int rc = base_json_finish(&w);
     if (rc == BASE_OK)
         printf("%.*s\n", BASE_SLICE_ARG(base_buf_view(&out)));
-    base_buf_fini(&out);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "cannot format the result");
 }
 

@@ -63,7 +63,7 @@ static int identify_member(const struct cli_stress_options *o, const struct driv
     struct driver_connection cql;
     struct driver_reply reply;
     struct cql_value id;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_err err = {0};
     int member = -1;
 
@@ -73,7 +73,6 @@ static int identify_member(const struct cli_stress_options *o, const struct driv
         return -1;
     }
 
-    base_arena_init(&arena);
     rc = driver_simple_query(&cql, &arena, "SELECT host_id FROM system.local WHERE key = 'local'",
                              &reply, &err);
     struct base_reader rows =
@@ -81,7 +80,6 @@ static int identify_member(const struct cli_stress_options *o, const struct driv
     if (rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &id, 1))
         member = find_member_by_host_id(ring, id.bytes);
 
-    base_arena_fini(&arena);
     driver_close(&cql);
     return member;
 }

@@ -153,9 +153,8 @@ static bool is_null(const struct cli_format *f, struct base_slice item)
 static int put_item(const struct cli_format *f, const struct model_type *type,
                     struct base_slice item, struct base_buf *out, struct base_err *err)
 {
-    struct base_buf unquoted;
+    BASE_AUTO_BUF(unquoted, CLI_CSV_RECORD_SIZE_MAX);
     size_t at = out->len;
-    base_buf_init(&unquoted, CLI_CSV_RECORD_SIZE_MAX);
 
     int rc = base_buf_put(out, "\0\0\0", 4);
     if (item.len >= 2 && item.data[0] == '\'' && item.data[item.len - 1] == '\'') {
@@ -170,7 +169,6 @@ static int put_item(const struct cli_format *f, const struct model_type *type,
         rc = cli_csv_parse_value(f, type, item, out, err);
     if (rc == BASE_OK)
         base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
-    base_buf_fini(&unquoted);
     return rc;
 }
 
@@ -250,10 +248,9 @@ static bool take_key(const struct model_type *type, struct base_slice *entry,
 static int parse_elements(const struct cli_format *f, const struct model_type *type,
                           struct base_slice inside, struct base_buf *out, struct base_err *err)
 {
-    struct base_buf raw;
+    BASE_AUTO_BUF(raw, CLI_CSV_RECORD_SIZE_MAX);
     struct base_slice item, key, rest = inside;
     uint32_t count = 0;
-    base_buf_init(&raw, CLI_CSV_RECORD_SIZE_MAX);
 
     int rc = base_buf_put(&raw, "\0\0\0", 4);
     while (rc == BASE_OK && next_item(&rest, ',', &item)) {
@@ -275,7 +272,6 @@ static int parse_elements(const struct cli_format *f, const struct model_type *t
         /* Sort sets and maps and remove duplicates. */
         rc = model_value_normalize(type, base_buf_view(&raw), out, err);
     }
-    base_buf_fini(&raw);
     return rc;
 }
 

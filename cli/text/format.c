@@ -132,9 +132,8 @@ static int put_str(struct cli_text *out, const char *colour, const char *text)
  * encloses it in single quotes and doubles those inside. */
 static int put_escaped(struct cli_text *out, const char *colour, struct base_slice text, bool quote)
 {
-    struct base_buf escaped;
+    BASE_AUTO_BUF(escaped, SIZE_MAX / 4);
     size_t len;
-    base_buf_init(&escaped, SIZE_MAX / 4);
 
     int rc = quote ? base_buf_put_u8(&escaped, '\'') : BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < text.len; i += len) {
@@ -155,7 +154,6 @@ static int put_escaped(struct cli_text *out, const char *colour, struct base_sli
         rc = base_buf_put_u8(&escaped, '\'');
     if (rc == BASE_OK)
         rc = put_text(out, colour, base_buf_view(&escaped));
-    base_buf_fini(&escaped);
     return rc;
 }
 
@@ -311,13 +309,9 @@ static int put_time(int64_t ns, struct cli_text *out)
 
 static int put_blob(struct base_slice value, struct cli_text *out)
 {
-    struct base_buf text;
-    base_buf_init(&text, SIZE_MAX / 4);
-    int rc = base_hex_put(&text, "0x", value);
-    if (rc == BASE_OK)
-        rc = put_text(out, CLI_DARK_MAGENTA, base_buf_view(&text));
-    base_buf_fini(&text);
-    return rc;
+    BASE_AUTO_BUF(text, SIZE_MAX / 4);
+    BASE_TRY(base_hex_put(&text, "0x", value));
+    return put_text(out, CLI_DARK_MAGENTA, base_buf_view(&text));
 }
 
 /* Appends a scalar in its CQL text form, in single quotes if `quote` is true. The format's
@@ -325,8 +319,7 @@ static int put_blob(struct base_slice value, struct cli_text *out)
 static int put_literal(const struct cli_format *f, const struct model_type *type,
                        struct base_slice value, bool quote, struct cli_text *out)
 {
-    struct base_buf text;
-    base_buf_init(&text, SIZE_MAX / 4);
+    BASE_AUTO_BUF(text, SIZE_MAX / 4);
     int rc = quote ? base_buf_put_u8(&text, '\'') : BASE_OK;
     if (rc == BASE_OK)
         rc = model_value_to_text(type, value, &text, NULL);
@@ -338,7 +331,6 @@ static int put_literal(const struct cli_format *f, const struct model_type *type
         rc = put_number(f, (const char *)text.data, out);
     else if (rc == BASE_OK)
         rc = put_str(out, CLI_GREEN, (const char *)text.data);
-    base_buf_fini(&text);
     return rc;
 }
 

@@ -156,13 +156,11 @@ const char *admin_describe_abandonment(const char *command, bool changes_state)
 /* Writes the description of a command and one line for each of its flags as one JSON string. */
 static int put_help(struct base_json_writer *w, const struct node_command_help *help)
 {
-    struct base_buf text;
-    base_buf_init(&text, 1 << 16);
+    BASE_AUTO_BUF(text, 1 << 16);
     int rc = base_buf_printf(&text, "%s\n", help->description);
     for (const struct node_command_flag *f = help->flags; rc == BASE_OK && f && f->syntax; f++)
         rc = base_buf_printf(&text, "  %s: %s\n", f->syntax, f->text);
     base_json_string(w, "help", base_buf_view(&text));
-    base_buf_fini(&text);
     return rc;
 }
 

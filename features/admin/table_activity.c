@@ -272,8 +272,7 @@ static int put_key_text(struct base_arena *arena, const struct model_table *tabl
 static void put_partition(struct admini_call *call, const struct model_table *table,
                           const struct lsm_sampled_partition *p)
 {
-    struct base_buf text;
-    base_buf_init(&text, KEY_TEXT_SIZE_MAX);
+    BASE_AUTO_BUF(text, KEY_TEXT_SIZE_MAX);
 
     base_json_open_object(&call->json, NULL);
     admini_put_slice(call, "keyspace", table->keyspace);
@@ -291,7 +290,6 @@ static void put_partition(struct admini_call *call, const struct model_table *ta
     admini_put_u64(call, "count", p->count);
     admini_put_u64(call, "error", p->error);
     base_json_close_object(&call->json);
-    base_buf_fini(&text);
 }
 
 /* Writes the most active partitions, except those of tables that have been dropped meanwhile. */

@@ -102,11 +102,10 @@ int admin_get_topology(struct node_session *session, struct base_arena *arena,
 /* Returns NOTFOUND with a statement that creates the default keyspace in the session's cluster. */
 static int suggest_default_keyspace(struct node_session *session, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct backup_topology topology;
     struct model_options replication;
     struct base_buf map, quoted;
-    base_arena_init(&arena);
     base_buf_init_in_arena(&map, &arena, RESPONSE_SIZE_MAX);
     base_buf_init_in_arena(&quoted, &arena, RESPONSE_SIZE_MAX);
 
@@ -128,7 +127,6 @@ static int suggest_default_keyspace(struct node_session *session, struct base_er
                      "KEYSPACE " NODE_DEFAULT_KEYSPACE " WITH replication = %.*s')",
                      BASE_SLICE_ARG(base_buf_view(&quoted)));
 
-    base_arena_fini(&arena);
     return BASE_E_NOTFOUND;
 }
 
@@ -148,15 +146,13 @@ int admin_create_keyspace(struct node_session *session, const char *name, struct
         return BASE_OK;
 
     struct backup_topology topology;
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     int rc = admin_get_topology(session, &arena, &topology, err);
     if (rc == BASE_OK &&
         backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
         rc = base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
         rc = auth_create_keyspace(session, &keyspace, err);
-    base_arena_fini(&arena);
 
     if (rc != BASE_E_EXISTS)
         return rc;

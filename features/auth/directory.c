@@ -422,8 +422,7 @@ static void start_query(struct authi_directory_read *read, struct node_async *qu
     const bool has_resource = is_for_grants && read->resource;
     const size_t end = has_resource ? 1 : count_wanted(read);
 
-    struct base_buf names;
-    base_buf_init(&names, ARRAY_BYTES_MAX);
+    BASE_AUTO_BUF(names, ARRAY_BYTES_MAX);
     for (size_t i = first; read->rc == BASE_OK && i < end; i++)
         read->rc = authi_set_add(&names, get_wanted(read)[i]);
     const struct cql_value values[] = {node_value(names.data, names.len),
@@ -437,7 +436,6 @@ static void start_query(struct authi_directory_read *read, struct node_async *qu
             node_async_start(query, read->node, choose_text(read, is_for_grants), values,
                              (size_t)(read->name_count > 0) + has_resource,
                              read->consistency) == CQL_PENDING;
-    base_buf_fini(&names);
 }
 
 static void end_queries(struct authi_directory_read *read)

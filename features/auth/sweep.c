@@ -62,10 +62,9 @@ static enum cql_progress sweep_grant(struct sweep *s, const struct authi_stored_
 static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_stored_role *member)
 {
     enum cql_progress progress = CQL_DONE;
-    struct base_buf names, ids;
+    BASE_AUTO_BUF(names, SIZE_MAX);
+    BASE_AUTO_BUF(ids, SIZE_MAX);
     struct base_slice name;
-    base_buf_init(&names, SIZE_MAX);
-    base_buf_init(&ids, SIZE_MAX);
 
     for (struct base_reader in = authi_set_open(member->member_of);
          s->rc == BASE_OK && authi_set_next(&in, &name);) {
@@ -92,8 +91,6 @@ static enum cql_progress sweep_memberships(struct sweep *s, const struct authi_s
             end_removal(s);
     }
 
-    base_buf_fini(&names);
-    base_buf_fini(&ids);
     return progress;
 }
 

@@ -122,13 +122,9 @@ static int put_base64(struct base_slice bytes, struct base_buf *out)
 int cdci_cursor_encode(const struct cdci_cursor *cursor, struct base_uuid table_id,
                        struct base_buf *out)
 {
-    struct base_buf bytes;
-    base_buf_init(&bytes, BYTES_MAX);
-    int rc = put_fields(cursor, table_id, &bytes);
-    if (rc == BASE_OK)
-        rc = put_base64(base_buf_view(&bytes), out);
-    base_buf_fini(&bytes);
-    return rc;
+    BASE_AUTO_BUF(bytes, BYTES_MAX);
+    BASE_TRY(put_fields(cursor, table_id, &bytes));
+    return put_base64(base_buf_view(&bytes), out);
 }
 
 /* Decoding. These functions return INVALID for malformed input. */
@@ -220,15 +216,13 @@ int cdci_cursor_decode(struct base_slice text, struct base_uuid table_id, struct
                        struct base_err *err)
 {
     const char *problem = "is malformed; pass a cursor exactly as the feed returned it";
-    struct base_buf bytes;
+    BASE_AUTO_BUF(bytes, BYTES_MAX);
     *out = (struct cdci_cursor){0};
     if (!text.len)
         return BASE_OK;
-    base_buf_init(&bytes, BYTES_MAX);
     int rc = get_base64(text, &bytes);
     if (rc == BASE_OK)
         rc = get_cursor(base_buf_view(&bytes), table_id, out, &problem);
-    base_buf_fini(&bytes);
     if (rc == BASE_OK)
         return rc;
     cdci_cursor_fini(out);

@@ -195,8 +195,7 @@ int cdci_survey_list_logs(struct cdci_survey *survey, struct base_err *err)
  * members or their ranges have changed, because it could have missed a log. */
 int cdci_survey_take(struct cdci_survey *survey, struct base_err *err)
 {
-    struct base_buf latest;
-    base_buf_init(&latest, SIZE_MAX / 2);
+    BASE_AUTO_BUF(latest, SIZE_MAX / 2);
     int rc = fetch_description(survey, &latest, err);
     for (int attempt = 0; rc == BASE_OK; attempt++) {
         const struct base_buf previous = survey->description;
@@ -217,7 +216,6 @@ int cdci_survey_take(struct cdci_survey *survey, struct base_err *err)
                 base_err_set(err, BASE_E_UNAVAILABLE, "the cluster's members keep changing; retry");
     }
 
-    base_buf_fini(&latest);
     return rc;
 }
 

@@ -63,11 +63,9 @@ static bool creates_checks(const struct model_change *change)
 
 static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
-    struct base_buf text;
-    struct base_arena arena;
+    BASE_AUTO_BUF(text, NODE_CHANGE_SIZE_MAX);
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
-    base_buf_init(&text, NODE_CHANGE_SIZE_MAX);
-    base_arena_init(&arena);
 
     int rc = format_change_as_cql(node, change, &text, err);
     const struct cql_query query = {.text = base_buf_view(&text)};
@@ -80,8 +78,6 @@ static int change_schema(struct node *node, const struct model_change *change, s
 
     if (rc == BASE_OK)
         rc = driveri_refresh_after_ddl(node, NULL, err);
-    base_arena_fini(&arena);
-    base_buf_fini(&text);
     return rc;
 }
 

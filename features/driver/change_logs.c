@@ -82,16 +82,14 @@ static int relay_calls(struct node_session *session, struct node_log_call *calls
 {
     struct cql_value values[NODE_RELAY_CALLS_MAX];
     struct base_reader rows;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     int rc = BASE_OK;
-    base_arena_init(&arena);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = put_call(&calls[i], &arena, &values[i], err);
     if (rc == BASE_OK)
         rc = send_request(session, NODE_RELAY_CALLS, values, count, &arena, &rows, err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = get_result(&rows, &calls[i], epoch, err);
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -132,14 +130,12 @@ int driveri_call_logs(struct node_session *session, struct node_log_call *calls,
 bool driveri_relay_statement(struct node_session *session, struct base_slice line, bool may_wait)
 {
     const struct cql_value value = {CQL_VALUE_SET, line};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_reader rows;
 
     if (!may_wait)
         return false;
 
-    base_arena_init(&arena);
     const int rc = send_request(session, NODE_RELAY_STATEMENT, &value, 1, &arena, &rows, NULL);
-    base_arena_fini(&arena);
     return rc == BASE_OK;
 }

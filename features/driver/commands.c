@@ -37,10 +37,9 @@ int driver_send_command(struct node_session *session, size_t relay,
         .only_first = true,
         .session = session,
         .wait_ms = (int)net_api_get_timeout_ms(command->changes_state)};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
 
-    base_arena_init(&arena);
     int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, err);
     if (rc == BASE_OK)
         rc = read_result(&reply.result, json, err);
@@ -50,6 +49,5 @@ int driver_send_command(struct node_session *session, size_t relay,
         rc = base_err_set(err, BASE_E_INVALID,
                           "the server takes no commands over cassandra://; use nodetool for Apache "
                           "Cassandra");
-    base_arena_fini(&arena);
     return rc;
 }

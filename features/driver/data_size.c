@@ -82,11 +82,10 @@ size_t driveri_data_size(const struct model_schema *schema, const struct model_m
     struct base_reader ranges = m->ranges, rows = m->rows;
     struct model_range_deletion range;
     struct base_slice ckey, row;
-    struct base_buf scratch;
+    BASE_AUTO_BUF(scratch, MODEL_PATH_LEN_MAX);
     if (!table)
         return 0;
 
-    base_buf_init(&scratch, MODEL_PATH_LEN_MAX);
     size_t size = PARTITION_SIZE;
     if (m->static_row.len)
         size += measure_cells(table, m->static_row, &scratch);
@@ -99,6 +98,5 @@ size_t driveri_data_size(const struct model_schema *schema, const struct model_m
         size += measure_cells(table, row, &scratch);
     }
 
-    base_buf_fini(&scratch);
     return size;
 }

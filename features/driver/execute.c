@@ -137,15 +137,11 @@ static int cache_prepared(struct driveri_client *f, struct base_slice text,
 static int prepare(struct driveri_client *f, struct driveri_pooled *conn, struct base_slice text,
                    struct driveri_prepared *out, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
-    base_arena_init(&arena);
-    int rc = mark_broken_on_error(conn, driver_prepare(&conn->c, &arena, text, &reply, err));
-    if (rc == BASE_OK)
-        rc = reply.is_error ? driver_translate_error(&reply.error, err)
-                            : cache_prepared(f, text, &reply.result.prepared, out, err);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_TRY(mark_broken_on_error(conn, driver_prepare(&conn->c, &arena, text, &reply, err)));
+    return reply.is_error ? driver_translate_error(&reply.error, err)
+                          : cache_prepared(f, text, &reply.result.prepared, out, err);
 }
 
 struct cql_value *driveri_convert_values(const struct driveri_statement *s,
@@ -273,7 +269,7 @@ static bool is_hung(struct driveri_client *f, size_t host, int left_ms,
                                     .options.consistency = BASE_CL_ONE};
     struct driveri_connection_spec wanted = {
         .route.first = (uint16_t)host, .only_first = true, .session = options->session};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
 
     /* Giving up early is useful only if another node can repeat the request. */
@@ -286,9 +282,7 @@ static bool is_hung(struct driveri_client *f, size_t host, int left_ms,
     if (wanted.timeout_ms > left_ms)
         wanted.timeout_ms = left_ms;
 
-    base_arena_init(&arena);
     const int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, NULL);
-    base_arena_fini(&arena);
     return rc == BASE_E_TIMEOUT && !reply.is_error;
 }
 
@@ -474,14 +468,13 @@ static int send_batch(struct driveri_client *f, struct driveri_connection_spec *
                       const struct driveri_request_options *options, unsigned retries,
                       struct batch_attempt *end, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driveri_pooled *conn;
     struct driver_reply reply = {0};
     struct cql_batch_statement *items;
     *end = (struct batch_attempt){0};
 
     BASE_TRY(driveri_connection_take(f, wanted, &conn, err));
-    base_arena_init(&arena);
     int rc = build_batch_entries(f, conn, &arena, statements, count, &items, err);
     if (rc == BASE_OK) {
         const struct cql_batch_request batch = {
@@ -513,7 +506,6 @@ static int send_batch(struct driveri_client *f, struct driveri_connection_spec *
     rc = end_request(f, conn, rc, &reply, err);
     if (rc == BASE_OK && options->once)
         rc = driveri_check_applied(&reply, &arena, err);
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -565,12 +557,11 @@ static int use_keyspace(struct driveri_pooled *conn, const char *keyspace, struc
 {
     struct driveri_statement s;
     struct driver_reply reply;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     if (!keyspace[0] || strcmp(conn->keyspace, keyspace) == 0)
         return BASE_OK;
 
     driveri_statement_init(&s);
-    base_arena_init(&arena);
     driveri_put_text(&s, "USE ");
     driveri_put_name(&s, base_slice_str(keyspace));
     const struct cql_query query = {.text = base_buf_view(&s.text)};
@@ -584,7 +575,6 @@ static int use_keyspace(struct driveri_pooled *conn, const char *keyspace, struc
     if (rc == BASE_OK)
         memcpy(conn->keyspace, keyspace, strlen(keyspace) + 1);
 
-    base_arena_fini(&arena);
     driveri_statement_fini(&s);
     return rc;
 }

@@ -33,15 +33,13 @@ static int find_row(struct driveri_client *f, const struct node_session *session
         .options = {.consistency = BASE_CL_ONE, .serial_consistency = CQL_SERIAL_DEFAULT}};
     struct driver_reply reply = {0};
     struct cql_value cells[16];
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     const int rc =
         s->rc ? s->rc : driveri_run_on_schema_host(f, &query, session, &arena, &reply, err);
     const size_t count = rc == BASE_OK ? reply.result.column_count : 0;
     struct base_reader rows = base_reader(reply.result.rows);
     while (count >= 2 && count <= BASE_COUNT(cells) && cql_next_row(&rows, cells, count))
         *found |= matches(cells[1].bytes);
-    base_arena_fini(&arena);
     driveri_statement_reset(s);
     return rc;
 }

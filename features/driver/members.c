@@ -29,18 +29,16 @@ static int ask_member(struct driveri_client *f, struct member_query *q, struct b
                                     .options.consistency = BASE_CL_ONE};
     struct driveri_connection_spec wanted = {
         .route.first = (uint16_t)q->host, .only_first = true, .session = q->session};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     struct cql_value cells[2];
 
-    base_arena_init(&arena);
     int rc = driveri_run_unprepared(f, &wanted, &query, "", &arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
     for (; rc == BASE_OK && reply.result.column_count == 2 && cql_next_row(&rows, cells, 2);
          q->row_count++)
         if (q->on_row)
             rc = q->on_row(q, cells, err);
-    base_arena_fini(&arena);
 
     q->response_count += rc == BASE_OK;
     return rc;

@@ -171,8 +171,7 @@ static int read_state(struct driver_pipeline *p, struct base_arena *arena, struc
 
 int driver_pipeline_sync(struct driver_pipeline *p, struct base_err *err)
 {
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     int rc = driver_pipeline_is_open(p) ? read_state(p, &arena, err) : BASE_E_CLOSED;
     p->host += rc == BASE_E_TIMEOUT && !driver_pipeline_is_open(p);
 
@@ -180,7 +179,6 @@ int driver_pipeline_sync(struct driver_pipeline *p, struct base_err *err)
     if (!driver_pipeline_is_open(p) && rc != BASE_E_INTERRUPTED &&
         (rc = open_connection(p, err)) == BASE_OK)
         rc = read_state(p, &arena, err);
-    base_arena_fini(&arena);
     return rc;
 }
 

@@ -145,9 +145,8 @@ int driveri_relay(struct node_session *session, struct node_relay_call *call, st
     struct driveri_client *f = node_session_node(session)->foreign;
     struct response response = {0};
     struct driveri_statement s;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     driveri_statement_init(&s);
-    base_arena_init(&arena);
     base_buf_reset(call->response);
 
     int rc = build_statement(f, call, &s, err);
@@ -162,7 +161,6 @@ int driveri_relay(struct node_session *session, struct node_relay_call *call, st
     const int schema_rc =
         catch_up(f, session, call->coordinator - 1, response.epoch, needs_schema ? err : NULL);
 
-    base_arena_fini(&arena);
     driveri_statement_fini(&s);
     return needs_schema ? schema_rc : rc;
 }

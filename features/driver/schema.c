@@ -166,13 +166,10 @@ static int apply_create_statement(const struct model_schema *before, struct mode
 int driver_schema_add_object(struct model_schema **schema, struct base_slice keyspace,
                              struct base_uuid id, struct base_slice text, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_slice rest = {0};
-    base_arena_init(&arena);
-    const int rc = apply_create_statement(NULL, schema, &arena, keyspace, id,
-                                          base_slice(text.data, cql_split(text)), &rest, err);
-    base_arena_fini(&arena);
-    return rc;
+    return apply_create_statement(NULL, schema, &arena, keyspace, id,
+                                  base_slice(text.data, cql_split(text)), &rest, err);
 }
 
 /* Applies one row of DESCRIBE, which may hold several statements: a table and then its indexes.
@@ -450,9 +447,8 @@ static int check_schema(struct node *node, const struct node_session *session, s
 {
     struct driveri_client *f = node->foreign;
     struct model_schema *schema = NULL;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     uint64_t verified_ns = 0;
-    base_arena_init(&arena);
 
     const uint64_t asked_ms = driveri_now_ms(f);
     const int rc = f->relays
@@ -461,7 +457,6 @@ static int check_schema(struct node *node, const struct node_session *session, s
     if (rc != BASE_OK)
         model_schema_release(schema);
 
-    base_arena_fini(&arena);
     if (rc == BASE_E_TIMEOUT) /* TIMEOUT would suggest that the statement has been sent */
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "check the schema");
     BASE_TRY(rc);
@@ -525,12 +520,11 @@ static int check_agreement(struct driveri_client *f, const struct node_session *
                            struct base_err *err)
 {
     struct base_uuid version;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     struct cql_value cells[2];
     char name[64];
 
-    base_arena_init(&arena);
     struct base_slice truncations;
     int rc = read_version(f, session, &arena, &version, &truncations, err);
     const struct cql_query query =
@@ -545,7 +539,6 @@ static int check_agreement(struct driveri_client *f, const struct node_session *
         *out = base_uuid_equal(uuid_of(&cells[1]), version) ||
                !driver_address_print(cells[0].bytes, name) || !count_live_hosts(f, name);
 
-    base_arena_fini(&arena);
     return rc;
 }
 

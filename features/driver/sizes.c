@@ -52,8 +52,7 @@ static void convert_estimates(struct node *node, struct base_reader rows)
     struct model_schema *schema = node_schema(node);
     struct cql_value cells[COLUMN_COUNT];
     struct sample s = {0};
-    struct base_buf report;
-    base_buf_init(&report, NODE_SIZES_LEN_MAX);
+    BASE_AUTO_BUF(report, NODE_SIZES_LEN_MAX);
 
     while (cql_next_row(&rows, cells, COLUMN_COUNT)) {
         const struct model_table *table =
@@ -73,7 +72,6 @@ static void convert_estimates(struct node *node, struct base_reader rows)
     put_sample(&s, &report);
 
     node_set_sizes(node, base_buf_view(&report));
-    base_buf_fini(&report);
     model_schema_release(schema);
 }
 
@@ -97,10 +95,9 @@ void driveri_request_sizes(struct node_session *session)
         .options = {.consistency = BASE_CL_ONE, .has_page_size = true, .page_size = RANGES_MAX}};
     struct driver_reply reply = {0};
     struct base_err err = {0};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct cql_value report;
 
-    base_arena_init(&arena);
     const int rc = driveri_run_on_schema_host(node->foreign, &query, session, &arena, &reply, &err);
 
     struct base_reader rows = base_reader(reply.result.rows);
@@ -108,5 +105,4 @@ void driveri_request_sizes(struct node_session *session)
         convert_estimates(node, rows);
     else if (rc == BASE_OK && reply.result.column_count == 1 && cql_next_row(&rows, &report, 1))
         node_set_sizes(node, report.bytes);
-    base_arena_fini(&arena);
 }

@@ -22,10 +22,9 @@ static int report_key_mismatch(const struct model_table *table, struct base_err 
 int driveri_put_partition(struct driveri_statement *s, const struct model_table *table,
                           struct base_slice pkey, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_buf key;
     size_t n = table->partition_key_count;
-    base_arena_init(&arena);
     base_buf_init_in_arena(&key, &arena, MODEL_PKEY_LEN_MAX);
 
     struct base_slice *values = base_arena_alloc(&arena, n * sizeof *values);
@@ -41,7 +40,6 @@ int driveri_put_partition(struct driveri_statement *s, const struct model_table 
         driveri_put_text(s, " = ");
         driveri_put_value(s, values[i], false);
     }
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -197,26 +195,20 @@ static int put_bounds(struct driveri_statement *s, const struct model_table *tab
 int driveri_put_range(struct driveri_statement *s, const struct model_table *table,
                       const struct model_range *range, bool exact, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct bound lo, hi;
-    base_arena_init(&arena);
-    int rc = decode_bound(s, &arena, table, range->lo, &lo, err);
-    if (rc == BASE_OK)
-        rc = decode_bound(s, &arena, table, range->hi, &hi, err);
-    if (rc == BASE_OK)
-        rc = put_bounds(s, table, &lo, &hi, exact, err);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_TRY(decode_bound(s, &arena, table, range->lo, &lo, err));
+    BASE_TRY(decode_bound(s, &arena, table, range->hi, &hi, err));
+    return put_bounds(s, table, &lo, &hi, exact, err);
 }
 
 int driveri_find_widened_slice(struct driveri_statement *s, const struct model_table *table,
                                const struct model_slices *slices, bool *found, struct base_err *err)
 {
     const size_t len = s->bytes.len;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct bound lo, hi;
     int rc = BASE_OK;
-    base_arena_init(&arena);
     *found = false;
     for (size_t i = 0; rc == BASE_OK && !*found && i < slices->count; i++) {
         rc = decode_bound(s, &arena, table, slices->ranges[i].lo, &lo, err);
@@ -225,7 +217,6 @@ int driveri_find_widened_slice(struct driveri_statement *s, const struct model_t
         *found = rc == BASE_OK && needs_widening(table, &lo, &hi, count_shared_values(s, &lo, &hi));
         s->bytes.len = len;
     }
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -233,14 +224,13 @@ int driveri_put_rows(struct driveri_statement *s, const struct model_table *tabl
                      const struct model_range *ranges, size_t count, struct base_err *err)
 {
     size_t n = table->clustering_count, rounded = 1;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct bound row;
     int rc = BASE_OK;
     /* Pad to a power of two with the last key, to limit the number of distinct texts. */
     while (rounded < count)
         rounded *= 2;
 
-    base_arena_init(&arena);
     driveri_put_where(s);
     put_names(s, table, 0, n, n > 1);
     driveri_put_text(s, " IN ");
@@ -256,7 +246,6 @@ int driveri_put_rows(struct driveri_statement *s, const struct model_table *tabl
     }
 
     driveri_put_text(s, ")");
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -265,12 +254,11 @@ int driveri_put_partitions(struct driveri_statement *s, const struct model_table
                            struct base_err *err)
 {
     struct base_slice pkey, ckey;
-    struct base_buf key;
+    BASE_AUTO_BUF(key, MODEL_PKEY_LEN_MAX);
     size_t n = 0, rounded = 1;
     int rc = BASE_OK;
     BASE_ASSERT(table->partition_key_count == 1);
 
-    base_buf_init(&key, MODEL_PKEY_LEN_MAX);
     driveri_put_where(s);
     driveri_put_name(s, table->columns[0].name);
     driveri_put_text(s, " IN ");
@@ -295,6 +283,5 @@ int driveri_put_partitions(struct driveri_statement *s, const struct model_table
     }
 
     driveri_put_text(s, ")");
-    base_buf_fini(&key);
     return rc;
 }

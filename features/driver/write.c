@@ -591,8 +591,7 @@ static int receive_write_response(struct write_state *w, struct driveri_pooled *
 {
     const struct driveri_request_options options = options_of(w);
     struct driver_reply reply;
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     int rc = driveri_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     const bool lost = rc == BASE_E_CLOSED;
     for (size_t i = 0;
@@ -602,7 +601,6 @@ static int receive_write_response(struct write_state *w, struct driveri_pooled *
         if (rc == BASE_OK)
             rc = driveri_receive(w->foreign, conn, s, &options, &arena, &reply, err);
     }
-    base_arena_fini(&arena);
     return driveri_write_outcome(rc, lost, err);
 }
 

@@ -45,10 +45,9 @@ static int probe_partition(struct node_session *session, const struct model_tabl
                            struct base_slice pkey, int consistency, struct base_err *err)
 {
     struct driveri_statement s;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     driveri_statement_init(&s);
-    base_arena_init(&arena);
 
     driveri_put_text(&s, "SELECT ");
     driveri_put_name(&s, table->columns[0].name);
@@ -64,7 +63,6 @@ static int probe_partition(struct node_session *session, const struct model_tabl
     if (rc == BASE_E_CLOSED)
         rc = run_read(session, &s, consistency, &arena, &reply, err);
 
-    base_arena_fini(&arena);
     driveri_statement_fini(&s);
     return rc;
 }
@@ -198,11 +196,10 @@ static struct driveri_batch_limits fetch_limits(struct node_session *session)
 {
     struct driveri_batch_limits limits = {.data_size_max = SIZE_MAX, .message_size_max = SIZE_MAX};
     struct driveri_statement s;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct driver_reply reply;
     struct cql_value cells[2];
     driveri_statement_init(&s);
-    base_arena_init(&arena);
 
     driveri_put_text(&s, "SELECT name, value FROM system_views.settings WHERE name IN (");
     for (size_t i = 0; i < BASE_COUNT(settings); i++) {
@@ -219,7 +216,6 @@ static struct driveri_batch_limits fetch_limits(struct node_session *session)
                 apply_setting(&limits, cells[0].bytes, cells[1].bytes);
     }
 
-    base_arena_fini(&arena);
     driveri_statement_fini(&s);
     return limits;
 }
@@ -383,15 +379,13 @@ static int measure_merged(struct node_session *session, const struct model_schem
 {
     struct model_write batch = {.mutations = base_buf_view(node_txn_view(session).buf)};
     struct model_mutation *all, m;
-    struct base_arena arena, scratch;
-    struct base_buf merged;
+    BASE_AUTO_ARENA(arena);
+    BASE_AUTO_ARENA(scratch);
+    BASE_AUTO_BUF(merged, SIZE_MAX / 2);
     for (struct base_reader in = base_reader(batch.mutations);
          base_reader_left(&in) && model_mutation_decode(&in, &m);)
         batch.mutation_count++;
 
-    base_arena_init(&arena);
-    base_arena_init(&scratch);
-    base_buf_init(&merged, SIZE_MAX / 2);
     tally->data_size = 0;
 
     int rc = node_sort_mutations(&batch, &arena, &all);
@@ -404,9 +398,6 @@ static int measure_merged(struct node_session *session, const struct model_schem
             tally->data_size += is_ringlet ? merged.len : driveri_data_size(schema, &m);
     }
 
-    base_buf_fini(&merged);
-    base_arena_fini(&scratch);
-    base_arena_fini(&arena);
     return rc;
 }
 

@@ -224,15 +224,13 @@ int pushi_scan_table(struct pushi_device *d, struct base_buf *position, int64_t 
                      int (*visit)(void *ctx, const struct model_live_row *row), void *ctx,
                      struct base_err *err)
 {
-    struct base_buf start;
-    base_buf_init(&start, SIZE_MAX / 2);
+    BASE_AUTO_BUF(start, SIZE_MAX / 2);
     int rc = base_err_explain(err, base_buf_put_slice(&start, base_buf_view(position)), "scan");
     if (rc == BASE_OK)
         rc = scan_from(d, &start, now_s, &(struct scan){visit, ctx, position}, err);
 
     if (rc == BASE_OK)
         base_buf_reset(position);
-    base_buf_fini(&start);
     return rc == PUSHI_STOP ? BASE_OK : rc;
 }
 
@@ -335,12 +333,10 @@ bool pushi_compact(struct pushi_device *d, const struct model_table *table)
              BASE_SLICE_ARG(table->name));
 
     struct base_err err = {0};
-    struct base_buf output;
-    base_buf_init(&output, SIZE_MAX / 2);
+    BASE_AUTO_BUF(output, SIZE_MAX / 2);
     int rc = d->node->features->run_admin(d->node, d->session, "flush", args, 1, &output, &err);
     if (rc == BASE_OK)
         rc = d->node->features->run_admin(d->node, d->session, "compact", args, 1, &output, &err);
-    base_buf_fini(&output);
     return rc == BASE_OK;
 }
 
@@ -604,9 +600,8 @@ static int report_status(struct listing *l, struct base_err *err)
     struct pushi_device *d = &l->device;
     const struct pushi_state *state = &d->state;
     struct node_outbox_tail tail;
-    struct base_buf target, error;
-    base_buf_init(&target, SIZE_MAX / 2);
-    base_buf_init(&error, SIZE_MAX / 2);
+    BASE_AUTO_BUF(target, SIZE_MAX / 2);
+    BASE_AUTO_BUF(error, SIZE_MAX / 2);
 
     int rc = pushi_read_tail(d, &tail, err);
     if (rc == BASE_OK)
@@ -629,8 +624,6 @@ static int report_status(struct listing *l, struct base_err *err)
     if (rc == BASE_OK)
         rc = l->visit_status(l->ctx, &status);
 
-    base_buf_fini(&target);
-    base_buf_fini(&error);
     return rc;
 }
 

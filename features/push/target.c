@@ -310,21 +310,16 @@ static int check_target(struct push_target *t, struct base_err *err)
 static int send_once(struct push_target *t, struct base_slice mutations, bool *is_refused,
                      struct base_err *err)
 {
-    struct base_buf mapped;
+    BASE_AUTO_BUF(mapped, BUFFER_LEN_MAX);
     size_t count = 0;
-    base_buf_init(&mapped, BUFFER_LEN_MAX);
     *is_refused = false;
     if (t->faults)
         base_buf_reset(t->faults);
 
-    int rc = base_err_explain(err, map_mutations(t, mutations, &mapped, &count), "translate rows");
-    if (rc == BASE_OK)
-        rc = t->takes_batches
-                 ? send_batch(t, base_buf_view(&mapped), count, is_refused, err)
-                 : driver_pipeline_write(&t->pipeline, t->schema, base_buf_view(&mapped),
-                                         t->consistency, is_refused, t->faults, err);
-    base_buf_fini(&mapped);
-    return rc;
+    BASE_TRY(base_err_explain(err, map_mutations(t, mutations, &mapped, &count), "translate rows"));
+    return t->takes_batches ? send_batch(t, base_buf_view(&mapped), count, is_refused, err)
+                            : driver_pipeline_write(&t->pipeline, t->schema, base_buf_view(&mapped),
+                                                    t->consistency, is_refused, t->faults, err);
 }
 
 /* Implements push_target_send() for one host. */

@@ -25,13 +25,12 @@
 /* Compresses everything after the first `head` bytes in place, if that makes it smaller. */
 static int compress_payload(struct base_buf *buf, size_t head, bool *is_compressed)
 {
-    struct base_buf smaller;
     *is_compressed = false;
 
     if (buf->len - head < COMPRESS_SIZE_MIN)
         return BASE_OK;
 
-    base_buf_init(&smaller, buf->len_max);
+    BASE_AUTO_BUF(smaller, buf->len_max);
     int rc = base_buf_put(&smaller, buf->data, head);
     if (rc == BASE_OK)
         rc = base_compress(BASE_COMPRESS_LZ4, 0, base_slice(buf->data + head, buf->len - head),
@@ -45,7 +44,6 @@ static int compress_payload(struct base_buf *buf, size_t head, bool *is_compress
         rc = BASE_OK; /* incompressible */
     }
 
-    base_buf_fini(&smaller);
     return rc;
 }
 

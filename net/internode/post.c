@@ -36,10 +36,9 @@ static int deliver_replies(struct neti_post *post, const struct neti_chunk *chun
                            struct base_err *err)
 {
     struct net_internode *internode = post->lane->peer->internode;
-    struct base_buf raw;
+    BASE_AUTO_BUF(raw, 0);
     struct base_slice frames;
 
-    base_buf_init(&raw, 0);
     int rc = neti_payload_decompress(chunk->payload, (chunk->flags & NETI_CHUNK_LZ4) != 0,
                                      chunk->raw_size, &raw, &frames, err);
 
@@ -62,7 +61,6 @@ static int deliver_replies(struct neti_post *post, const struct neti_chunk *chun
         internode->config.on_reply(internode->config.ctx, &message);
     }
 
-    base_buf_fini(&raw);
     return rc;
 }
 

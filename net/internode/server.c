@@ -373,16 +373,14 @@ static void refuse(struct net_internode *internode, struct net_http_request *req
 static void refuse_overload(struct net_internode *internode, struct net_http_request *request,
                             struct neti_session *session, const struct neti_body *body)
 {
-    struct base_buf chunk;
+    BASE_AUTO_BUF(chunk, NETI_CHUNK_HEADER);
     internode->stats.overloaded++;
-    base_buf_init(&chunk, NETI_CHUNK_HEADER);
     if (begin_chunk(&chunk) == BASE_OK &&
         neti_chunk_seal(&chunk, session, body->lane, body->sequence, 0,
                         NETI_CHUNK_REFUSED | NETI_CHUNK_END, false) == BASE_OK)
         net_http_respond(request, 503, content_type, base_buf_view(&chunk));
     else
         net_http_respond(request, 503, "text/plain", BASE_SLICE_LIT("out of memory\n"));
-    base_buf_fini(&chunk);
 }
 
 /* Records the POST's sequence number. Returns OK if it is new, UNAUTHORIZED if it is a replay, or
@@ -403,10 +401,9 @@ static int accept_sequence(struct neti_session *session, const struct neti_body 
 
 static void handle_hello(struct net_internode *internode, struct net_http_request *request)
 {
-    struct base_buf response_body;
+    BASE_AUTO_BUF(response_body, NETI_HELLO_SIZE_MAX);
     struct base_err err = {0};
 
-    base_buf_init(&response_body, NETI_HELLO_SIZE_MAX);
     internode->stats.hellos++;
     int rc = neti_hello_respond(&internode->sessions, &internode->config,
                                 net_http_has_trusted_certificate(request), net_http_body(request),
@@ -421,8 +418,6 @@ static void handle_hello(struct net_internode *internode, struct net_http_reques
             err.code = BASE_E_INVALID; /* a client error, not a server error */
         net_http_respond_error(request, &err);
     }
-
-    base_buf_fini(&response_body);
 }
 
 /* Handles a POST of messages: finds its session, verifies the MAC and the sequence number, checks

@@ -80,9 +80,8 @@ void serveri_audit_end(struct serveri_call *call, enum serveri_language language
     }
 
     const struct base_slice body = call->body;
-    struct base_buf query, keyspace;
-    base_buf_init(&query, BODY_LEN_MAX);
-    base_buf_init(&keyspace, BODY_LEN_MAX);
+    BASE_AUTO_BUF(query, BODY_LEN_MAX);
+    BASE_AUTO_BUF(keyspace, BODY_LEN_MAX);
     if (body.len <= BODY_LEN_MAX && base_json_get_string(body, "query", &query) == BASE_OK)
         (void)!base_json_get_string(body, "keyspace", &keyspace);
 
@@ -92,7 +91,4 @@ void serveri_audit_end(struct serveri_call *call, enum serveri_language language
         serveri_audit_cql(call, &statement, rc, &call->err);
     else
         serveri_audit_sql_end(call, statement.text, rc);
-
-    base_buf_fini(&keyspace);
-    base_buf_fini(&query);
 }

@@ -210,9 +210,8 @@ static int bind_values(struct request *r, struct base_err *err)
 static int put_columns(const struct cql_result *result, struct base_json_writer *w,
                        struct base_err *err)
 {
-    struct base_buf type;
+    BASE_AUTO_BUF(type, 1 << 20);
     int rc = BASE_OK;
-    base_buf_init(&type, 1 << 20);
     base_json_open_array(w, "columns");
     for (size_t i = 0; i < result->column_count && rc == BASE_OK; i++) {
         base_buf_reset(&type);
@@ -223,17 +222,15 @@ static int put_columns(const struct cql_result *result, struct base_json_writer 
         base_json_close_object(w);
     }
     base_json_close_array(w);
-    base_buf_fini(&type);
     return rc == BASE_OK ? BASE_OK : base_err_set(err, rc, "%s", base_err_describe(rc));
 }
 
 static int put_rows(const struct cql_result *result, struct base_json_writer *w,
                     struct base_err *err)
 {
-    struct base_buf row;
     size_t at = 0;
     int rc = BASE_OK;
-    base_buf_init(&row, w->out->len_max);
+    BASE_AUTO_BUF(row, w->out->len_max);
     base_json_open_array(w, "rows");
     for (uint32_t i = 0; i < result->row_count && rc == BASE_OK; i++) {
         base_buf_reset(&row);
@@ -242,7 +239,6 @@ static int put_rows(const struct cql_result *result, struct base_json_writer *w,
             base_json_raw(w, NULL, base_buf_view(&row));
     }
     base_json_close_array(w);
-    base_buf_fini(&row);
     return rc;
 }
 

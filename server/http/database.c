@@ -61,15 +61,13 @@ static int put_writers(struct pages_connection *db, struct base_json_writer *w,
                        struct base_err *err)
 {
     char name[MODEL_DB_NAME_SIZE], leader[MODEL_DB_NAME_SIZE];
-    struct base_buf names;
-    base_buf_init(&names, SIZE_MAX / 2);
+    BASE_AUTO_BUF(names, SIZE_MAX / 2);
     const int rc = pages_list_writers(db, &names, leader, err);
 
     base_json_open_array(w, "writers");
     for (size_t at = 0; at < names.len; at += MODEL_DB_NAME_SIZE)
         base_json_str(w, NULL, pages_sanitize_name((char *)names.data + at, name));
     base_json_close_array(w);
-    base_buf_fini(&names);
     return rc;
 }
 

@@ -205,10 +205,9 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
                                  const struct serveri_sender *sender, const char *token)
 {
     const enum auth_rights rights = get_rights(sender);
-    struct base_buf json;
+    BASE_AUTO_BUF(json, 4096);
     struct base_json_writer w;
 
-    base_buf_init(&json, 4096);
     base_json_writer_init(&w, &json);
 
     base_json_open_object(&w, NULL);
@@ -232,7 +231,6 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     /* The response may contain a session token. */
     if (json.len)
         explicit_bzero(json.data, json.len);
-    base_buf_fini(&json);
 }
 
 /* A GET session request that waits until the sender's rights are current. */
@@ -306,9 +304,7 @@ static void login_done(struct auth_login *login_result)
 static int copy_string_member(struct base_slice body, const char *key, char *out, size_t size,
                               struct base_err *err)
 {
-    struct base_buf text;
-
-    base_buf_init(&text, size - 1);
+    BASE_AUTO_BUF(text, size - 1);
     int rc = base_json_get_string(body, key, &text);
     if (rc == BASE_OK && (text.len == 0 || memchr(text.data, 0, text.len)))
         rc = BASE_E_INVALID;
@@ -317,7 +313,6 @@ static int copy_string_member(struct base_slice body, const char *key, char *out
 
     if (text.len)
         explicit_bzero(text.data, text.len);
-    base_buf_fini(&text);
 
     if (rc == BASE_E_NOMEM)
         return base_err_no_memory(err, "login");

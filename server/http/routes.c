@@ -24,15 +24,13 @@ enum { PIECE_SIZE_MAX = 4 << 20 };
 static void respond_with_state(struct serveri_call *call, const char *state,
                                const struct base_err *err)
 {
-    struct base_buf body;
-    base_buf_init(&body, 16384);
+    BASE_AUTO_BUF(body, 16384);
     if (base_buf_put_str(&body, "{\"error\": ") == BASE_OK &&
         base_json_put_string(&body, base_slice_str(base_err_text(err))) == BASE_OK &&
         base_buf_printf(&body, ", \"state\": \"%s\"}\n", state) == BASE_OK)
         net_http_respond(call->request, 503, "application/json", base_buf_view(&body));
     else
         net_http_respond_error(call->request, err);
-    base_buf_fini(&body);
 }
 
 /* The first node of a cluster creates the tables of system_auth in the background. Roles and grants

@@ -332,7 +332,6 @@ int serveri_http_sql(struct serveri_call *call)
     struct base_buf *json = &call->response;
     struct base_err *err = &call->err;
     struct sql_job s = {.input = -1, .output = -1, .principal = call->sender.principal};
-    struct base_buf lines;
 
     if (!cluster->program)
         return base_err_set(err, BASE_E_NOTFOUND,
@@ -340,7 +339,7 @@ int serveri_http_sql(struct serveri_call *call)
                             "node is embedded in an application, which runs SQL itself");
 
     base_arena_init(&s.arena);
-    base_buf_init(&lines, json->len_max / 2);
+    BASE_AUTO_BUF(lines, json->len_max / 2);
 
     int rc = parse_body(&s, call->body, err);
     const struct base_slice text = base_slice_str(s.query ? s.query : "");
@@ -360,6 +359,5 @@ int serveri_http_sql(struct serveri_call *call)
 
     if (rc == BASE_OK)
         rc = put_results(base_buf_view(&lines), json, err);
-    base_buf_fini(&lines);
     return rc;
 }

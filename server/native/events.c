@@ -55,14 +55,12 @@ static bool has_registered_conn(const struct serveri_native *native)
 /* Sends the event to every connection that registered for its kind. */
 static void broadcast_event(struct serveri_native *native, const struct cql_event *event)
 {
-    struct base_buf body;
-    base_buf_init(&body, 1 << 20);
+    BASE_AUTO_BUF(body, 1 << 20);
     int rc = cql_put_event(&body, event);
     for (struct serveri_native_conn *c = LIST_FIRST(&native->conns); c && rc == BASE_OK;
          c = LIST_NEXT(c, link))
         if (c->registered & (1u << event->kind))
             serveri_conn_push_event(c, base_buf_view(&body));
-    base_buf_fini(&body);
 }
 
 /* The schema. */

@@ -9,9 +9,7 @@
 static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, int rc,
                              struct serveri_prepared *statement, const struct base_err *err)
 {
-    struct base_buf body;
-
-    base_buf_init(&body, 64u << 20);
+    BASE_AUTO_BUF(body, 64u << 20);
     if (rc == BASE_OK) {
         statement =
             serveri_prepared_intern(&conn->native->prepared, conn->client.principal, statement);
@@ -34,7 +32,6 @@ static void respond_prepared(struct serveri_native_conn *conn, int16_t stream, i
     }
 
     serveri_prepared_release(statement);
-    base_buf_fini(&body);
 }
 
 /* An offloaded PREPARE. It is allocated in the arena of its request. */

@@ -204,8 +204,7 @@ static void add_changed_types(const struct serveri_prepared *p, const struct mod
 /* Computes p->id (invariant 1). */
 static int compute_id(struct serveri_prepared *p, const struct cql_statement *statement)
 {
-    struct base_buf buf;
-    base_buf_init(&buf, SIZE_MAX / 4);
+    BASE_AUTO_BUF(buf, SIZE_MAX / 4);
     if (needs_keyspace(statement))
         base_buf_add_slice(&buf, p->keyspace);
     base_buf_add_u8(&buf, 0);
@@ -217,11 +216,9 @@ static int compute_id(struct serveri_prepared *p, const struct cql_statement *st
         if ((table = find_target(p, s)) && table != previous)
             add_changed_types(p, table, &buf);
 
-    const int rc = base_buf_end(&buf);
-    if (rc == BASE_OK)
-        base_digest(buf.data, buf.len, p->id);
-    base_buf_fini(&buf);
-    return rc;
+    BASE_TRY(base_buf_end(&buf));
+    base_digest(buf.data, buf.len, p->id);
+    return BASE_OK;
 }
 
 int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table *table)
@@ -257,9 +254,8 @@ static int compute_definition_id(struct serveri_prepared *p, const struct cql_st
 {
     const struct cql_statement *s =
         has_substatements(statement) ? statement->modify.statements : statement;
-    struct base_buf buf;
+    BASE_AUTO_BUF(buf, SIZE_MAX / 4);
     int rc = BASE_OK;
-    base_buf_init(&buf, SIZE_MAX / 4);
     for (; s && rc == BASE_OK; s = s->next) {
         const struct model_table *table = find_target(p, s);
         if (table)
@@ -267,7 +263,6 @@ static int compute_definition_id(struct serveri_prepared *p, const struct cql_st
     }
     if (rc == BASE_OK)
         base_digest(buf.data, buf.len, p->definition_id);
-    base_buf_fini(&buf);
     return rc;
 }
 

@@ -801,12 +801,11 @@ static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_mes
                                 bool *is_synced, bool *has_parent, struct node_span_parent *parent,
                                 struct base_err *err)
 {
-    struct base_arena scratch;
+    BASE_AUTO_ARENA(scratch);
     struct cql_prefix prefix;
     *is_synced = *has_parent = false;
     if (!(m->flags & CQL_FLAG_CUSTOM_PAYLOAD))
         return BASE_OK;
-    base_arena_init(&scratch);
     int rc = cql_get_prefix(m, &scratch, &prefix, err);
     for (size_t i = 0; rc == BASE_OK && i < prefix.payload_count; i++)
         if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT("traceparent")))
@@ -814,7 +813,6 @@ static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_mes
                           node_span_parent(prefix.payload[i].value, parent);
         else if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT(CQL_SYNC_KEY)))
             *is_synced = true;
-    base_arena_fini(&scratch);
     return rc;
 }
 

@@ -33,13 +33,11 @@ static void handle_options(struct serveri_native_conn *conn, const struct cql_me
         {BASE_SLICE_LIT(CQL_RELAY_KEY), NULL, 0},
     };
 
-    struct base_buf body;
-    base_buf_init(&body, 4096);
+    BASE_AUTO_BUF(body, 4096);
     if (cql_wire_put_multimap(&body, entries, BASE_COUNT(entries)) == BASE_OK)
         serveri_conn_respond(conn, CQL_OPCODE_SUPPORTED, m->stream, base_buf_view(&body));
     else
         serveri_conn_close_after_flush(conn);
-    base_buf_fini(&body);
 }
 
 /* STARTUP. */
@@ -75,9 +73,8 @@ static char *copy_truncated(struct base_slice s)
 
 static void respond_to_startup(struct serveri_native_conn *conn, const struct cql_message *m)
 {
-    struct base_buf body;
+    BASE_AUTO_BUF(body, 256);
 
-    base_buf_init(&body, 256);
     const bool needs_auth = node_auth_is_required(conn->native->node);
     if (needs_auth)
         cql_wire_add_string(&body, base_slice_str(authenticator_class));
@@ -99,7 +96,6 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
     conn->out.compression = conn->in.compression;
     conn->in.version = conn->version;
     conn->in.segments = conn->out.segments = conn->version >= 5;
-    base_buf_fini(&body);
 }
 
 static int handle_startup(struct serveri_native_conn *conn, const struct cql_message *m,
@@ -306,14 +302,12 @@ static int handle_register(struct serveri_native_conn *conn, const struct cql_me
 static void handle_startup_or_register(struct serveri_native_conn *conn,
                                        const struct cql_message *m)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_err err = {0};
-    base_arena_init(&arena);
     const int rc = m->opcode == CQL_OPCODE_STARTUP ? handle_startup(conn, m, &arena, &err)
                                                    : handle_register(conn, m, &arena, &err);
     if (rc != BASE_OK)
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
-    base_arena_fini(&arena);
 }
 
 bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_message *m)

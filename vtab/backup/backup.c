@@ -104,10 +104,9 @@ static int verify_files(struct node_session *session, const struct model_table *
                         struct base_err *err)
 {
     char keyspace[MODEL_NAME_LEN_MAX + 1], name[MODEL_NAME_LEN_MAX + 1];
-    struct base_buf report;
+    BASE_AUTO_BUF(report, SIZE_MAX);
     sqlite3_snprintf(sizeof keyspace, keyspace, "%.*s", BASE_SLICE_ARG(table->keyspace));
     sqlite3_snprintf(sizeof name, name, "%.*s", BASE_SLICE_ARG(table->name));
-    base_buf_init(&report, SIZE_MAX);
     int rc = admin_run(node_session_node(session), session, "verify",
                        (const char *[]){keyspace, name}, 2, &report, err);
     if (rc == BASE_OK &&
@@ -117,7 +116,6 @@ static int verify_files(struct node_session *session, const struct model_table *
                          "files of %s.%s in %s are corrupt or missing; `ringlet verify --data DIR` "
                          "shows what is affected; restore a backup, or run `ringlet scrub`",
                          keyspace, name, node_dir(node_session_node(session)));
-    base_buf_fini(&report);
     return rc;
 }
 

@@ -68,23 +68,19 @@ static bool get_cell(struct base_reader *reader, struct model_sql_value *out)
 /* Appends one cell with the columns' names, separated by commas. */
 static void put_column_names(struct base_buf *rows, const struct model_column *columns, size_t n)
 {
-    struct base_buf names;
-    base_buf_init(&names, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     for (size_t i = 0; i < n; i++)
         base_buf_addf(&names, "%s%.*s%s", i ? ", " : "", BASE_SLICE_ARG(columns[i].name),
                       columns[i].descending ? " DESC" : "");
     base_buf_record(rows, base_buf_end(&names));
     put_text(rows, base_buf_view(&names));
-    base_buf_fini(&names);
 }
 
 static void put_definition(struct base_buf *rows, const struct model_table *table)
 {
-    struct base_buf text;
-    base_buf_init(&text, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(text, VTABI_BUF_MAX);
     base_buf_record(rows, cql_describe_table(table, &text));
     put_text(rows, base_buf_view(&text));
-    base_buf_fini(&text);
 }
 
 static void put_integer(struct base_buf *rows, int64_t integer)
@@ -122,12 +118,11 @@ static int64_t sum_json_members(struct base_slice json, const char *a, const cha
 static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
                       const struct model_table *table)
 {
-    struct base_buf json;
+    BASE_AUTO_BUF(json, VTABI_BUF_MAX);
     char *name =
         sqlite3_mprintf("%.*s.%.*s", BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     const char *arg = name;
 
-    base_buf_init(&json, VTABI_BUF_MAX);
     const int rc =
         name ? admin_run(link->node, NULL, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
     struct base_slice stats = base_buf_view(&json);
@@ -143,7 +138,6 @@ static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
     }
 
     sqlite3_free(name);
-    base_buf_fini(&json);
 }
 
 /* Appends the row of ringlet_tables that describes `table`. */
@@ -235,15 +229,13 @@ static int fill_pushes(struct vtabi_link *link, struct base_buf *rows, struct ba
 
 static int put_reject_row(void *rows, const struct push_reject *reject)
 {
-    struct base_buf key;
-    base_buf_init(&key, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(key, VTABI_BUF_MAX);
     base_buf_record(rows, push_put_reject_key(reject, &key));
 
     put_text(rows, reject->table->keyspace);
     put_text(rows, push_get_sql_name(reject->table));
     put_text(rows, base_buf_view(&key));
     put_text(rows, reject->reason);
-    base_buf_fini(&key);
     return base_buf_end(rows);
 }
 
@@ -302,9 +294,8 @@ static int fill_from_command(struct vtabi_link *link, const struct listing *list
                              struct base_buf *rows, struct base_err *err)
 {
     struct base_json_walk walk;
-    struct base_buf json;
+    BASE_AUTO_BUF(json, VTABI_BUF_MAX);
     bool more = false;
-    base_buf_init(&json, VTABI_BUF_MAX);
     const char *command = listing->command;
     int rc = admin_execute(link->session, &command, 1, &json, err);
     struct base_slice response = base_buf_view(&json);
@@ -313,7 +304,6 @@ static int fill_from_command(struct vtabi_link *link, const struct listing *list
     while (rc == BASE_OK && (rc = base_json_walk_next(&walk, &more, err)) == BASE_OK && more)
         for (int i = 0; rc == BASE_OK && i < listing->function.result_count; i++)
             rc = put_json(rows, base_json_member(walk.value, listing->keys[i]));
-    base_buf_fini(&json);
     return rc;
 }
 

@@ -192,16 +192,12 @@ static int run_script(struct call *call, const char *path, struct base_slice scr
  * statements. */
 static int source_function(struct call *call, struct base_err *err)
 {
-    struct base_buf script;
+    BASE_AUTO_BUF(script, VTABI_BUF_MAX);
     const char *path = location_argument(call->argv[0]);
     if (!path)
         return base_err_set(err, BASE_E_INVALID, "ringlet_source(file)");
-    base_buf_init(&script, VTABI_BUF_MAX);
-    int rc = read_file(path, &script, err);
-    if (rc == BASE_OK)
-        rc = run_script(call, path, base_buf_view(&script), err);
-    base_buf_fini(&script);
-    return rc;
+    BASE_TRY(read_file(path, &script, err));
+    return run_script(call, path, base_buf_view(&script), err);
 }
 
 /* The session. */
@@ -444,14 +440,11 @@ static int compute_token(const struct call *call, const struct model_schema *sch
                          const struct model_table *table, int64_t *token, struct base_err *err)
 {
     const struct model_type **types;
-    struct base_arena arena;
-    base_arena_init(&arena);
-    const int rc = sql_list_types(&arena, schema, table, &types) == BASE_OK
-                       ? vtabi_compute_partition_token(table, types, call->argc - 1, call->argv + 1,
-                                                       token, err)
-                       : base_err_no_memory(err, NULL);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_AUTO_ARENA(arena);
+    return sql_list_types(&arena, schema, table, &types) == BASE_OK
+               ? vtabi_compute_partition_token(table, types, call->argc - 1, call->argv + 1, token,
+                                               err)
+               : base_err_no_memory(err, NULL);
 }
 
 /* Returns the token of the partition that the arguments name, or else its replicas. */

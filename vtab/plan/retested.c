@@ -11,11 +11,9 @@ static int compare_spelling(const struct model_type *type, struct base_slice val
                             sqlite3_value *in, bool *differs, struct base_err *err)
 {
     struct model_sql_value shown;
-    struct base_buf scratch;
-    base_buf_init(&scratch, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(scratch, VTABI_BUF_MAX);
     const int rc = model_value_to_sql(type, value, &shown, &scratch, err);
     *differs = rc == BASE_OK && !base_slice_equal(shown.bytes, vtabi_value_get_text(in));
-    base_buf_fini(&scratch);
     return rc;
 }
 

@@ -122,13 +122,10 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
 int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
 {
     const struct model_column *stored = c->binding->columns[column];
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     if (!stored)
         return BASE_OK;
     if (!c->binding->table->view)
         return node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored, err);
-    base_arena_init(&arena);
-    const int rc = note_in_base_row(c, stored, &arena, err);
-    base_arena_fini(&arena);
-    return rc;
+    return note_in_base_row(c, stored, &arena, err);
 }

@@ -165,12 +165,10 @@ int vtabi_check_declared_columns(struct vtabi_table *table, const struct model_t
         may_differ |=
             table->declared[i].is_not_null && !model_table_column(found, table->declared[i].name);
 
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     table->is_outdated = may_differ &&
                          sql_definition_parse_stored(&arena, found, &stored, NULL) == BASE_OK &&
                          !is_declared_by(table, found, &stored);
-    base_arena_fini(&arena);
 
     return table->is_outdated
                ? base_err_set(err, BASE_E_CONFLICT,
@@ -319,11 +317,9 @@ static int create_vector_index(const struct vtabi_table *table, const struct mod
         return BASE_OK;
 
     char *cql = vtabi_format_vector_index(found, declared);
-    struct base_buf result;
-    base_buf_init(&result, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(result, VTABI_BUF_MAX);
     const int rc = cql ? node_cql(table->link->session, base_slice_str(cql), &result, err)
                        : base_err_no_memory(err, NULL);
-    base_buf_fini(&result);
     sqlite3_free(cql);
     return rc;
 }
@@ -538,11 +534,10 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
         if (needs_alias(table, i))
             BASE_TRY(assign_alias(table, i, err));
 
-    struct base_buf sql;
+    BASE_AUTO_BUF(sql, VTABI_BUF_MAX);
     const int kind_count = count_hidden_kinds(table);
     bool wide = count > WIDE_COLUMNS(kind_count);
     int next = 0;
-    base_buf_init(&sql, VTABI_BUF_MAX);
     base_buf_addf(&sql, "CREATE TABLE x(");
     memset(table->hidden, -1, sizeof table->hidden);
 
@@ -582,7 +577,6 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
         rc = base_err_set(err, BASE_E_INVALID, "%s", sqlite3_errmsg(table->host->db));
     else if (rc != BASE_OK)
         rc = base_err_explain(err, rc, "cannot build the table declaration");
-    base_buf_fini(&sql);
     return rc == BASE_OK ? set_allow_filtering_name(table, err) : rc;
 }
 

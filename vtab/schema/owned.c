@@ -75,11 +75,9 @@ const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
         return found;
     /* A table that this database owns belongs to a later definition, which the connection's
      * snapshot or an older copy of the file does not have. */
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     const char *owning_db = identify_database(link, table->schema, &arena);
     const bool is_copy = owning_db && !node_is_owned_by(found, owning_db);
-    base_arena_fini(&arena);
     return is_copy ? found : NULL;
 }
 
@@ -385,10 +383,9 @@ static int reserve_name(struct vtabi_table *table, struct vtabi_link *link, cons
     const char *owning_db = changes->owning_db;
     const struct model_table *holder = NULL;
     sqlite3 *db = table->host->db;
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
 
-    base_arena_init(&arena);
     int rc = record_name(table, name, err);
     if (rc == BASE_OK)
         rc = read_records(link, table->schema, owning_db, &arena, &records, err);
@@ -424,7 +421,6 @@ static int reserve_name(struct vtabi_table *table, struct vtabi_link *link, cons
     }
 
     model_schema_release(schema);
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -504,9 +500,8 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
 
     struct model_schema *schema = node_schema(table->link->node);
     const struct model_table *stored = model_schema_table(schema, table->keyspace, table->cql_name);
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
-    base_arena_init(&arena);
 
     int rc = vtabi_registry_forget(table->host->db, table->schema, table->name, err);
     if (rc == BASE_OK)
@@ -523,7 +518,6 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
             vtabi_registry_check_detached(table->host->db, table->schema, &records, table->cql_name,
                                           table->node_spec, may_have_been_detached(stored), err);
 
-    base_arena_fini(&arena);
     model_schema_release(schema);
     return rc;
 }
@@ -559,15 +553,13 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
     if (!*is_own || base_uuid_equal(stored->id, table->id))
         return BASE_OK;
 
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
-    base_arena_init(&arena);
     const int rc = read_records(link, table->schema, owning_db, &arena, &records, err);
     *is_own = rc == BASE_OK &&
               (base_uuid_equal(node_get_original_id(stored), table->id) ||
                !vtabi_find_record(&records, stored)) &&
               vtabi_table_bind_for_plan(table, NULL) == BASE_OK;
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -633,9 +625,8 @@ int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const
 
 int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
-    base_arena_init(&arena);
     const char *owning_db = identify_database(table->link, table->schema, &arena);
     const int rc = owning_db
                        ? read_records(table->link, table->schema, owning_db, &arena, &records, err)
@@ -646,7 +637,6 @@ int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err
         table->is_owned = true;
         table->id = record->id;
     }
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -718,14 +708,12 @@ int vtabi_owned_cancel_drop(struct vtabi_table *table, struct base_err *err)
         sqlite3_txn_state(table->host->db, table->schema) != SQLITE_TXN_WRITE)
         return BASE_OK;
 
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     const char *owning_db = identify_database(table->link, table->schema, &arena);
-    const int rc = owning_db ? node_set_dropping(table->link->node, table->binding->table->id,
-                                                 owning_db, false, err)
-                             : base_err_no_memory(err, NULL);
-    base_arena_fini(&arena);
-    return rc == BASE_OK ? vtabi_table_bind(table, err) : rc;
+    BASE_TRY(owning_db ? node_set_dropping(table->link->node, table->binding->table->id, owning_db,
+                                           false, err)
+                       : base_err_no_memory(err, NULL));
+    return vtabi_table_bind(table, err);
 }
 
 /* Removes the tables of case 2, and makes the store agree with the committed `records`. */

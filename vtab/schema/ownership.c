@@ -144,11 +144,10 @@ static bool has_table(const struct model_schema *store, const struct vtabi_recor
 int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct model_schema *store,
                                const char *dir, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
     sqlite3_stmt *definitions = NULL;
 
-    base_arena_init(&arena);
     int rc = vtabi_registry_read(db, schema, &arena, &records, err);
     if (rc == BASE_OK)
         rc = list_definitions(db, schema, &definitions, err);
@@ -163,7 +162,6 @@ int vtabi_check_tables_present(sqlite3 *db, const char *schema, const struct mod
                               name, dir);
     }
 
-    base_arena_fini(&arena);
     return vtabi_finalize(db, definitions, rc, err);
 }
 

@@ -69,12 +69,10 @@ static int find_last_value_before(const struct model_type *type,
 {
     const bool is_datetime =
         type->kind == MODEL_TYPE_TIMESTAMP && text.len && memchr(text.data, ' ', text.len);
-    struct base_buf value, scratch;
+    BASE_AUTO_BUF(value, SIZE_MAX / 2);
+    BASE_AUTO_BUF(scratch, SIZE_MAX / 2);
     int64_t before = range->first - 1, after = range->last + 1;
     int rc = BASE_OK;
-
-    base_buf_init(&value, SIZE_MAX / 2);
-    base_buf_init(&scratch, SIZE_MAX / 2);
 
     while (after - before > 1) {
         const int64_t middle = before + (after - before) / 2;
@@ -95,8 +93,6 @@ static int find_last_value_before(const struct model_type *type,
             after = middle;
     }
 
-    base_buf_fini(&value);
-    base_buf_fini(&scratch);
     *found = before;
     return rc;
 }

@@ -314,7 +314,8 @@ int vtabi_compute_partition_token(const struct model_table *table,
                                   const struct model_type *const *types, int argc,
                                   sqlite3_value **argv, int64_t *token, struct base_err *err)
 {
-    struct base_buf values, pk;
+    BASE_AUTO_BUF(values, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(pk, MODEL_PKEY_LEN_MAX);
     size_t n = table->partition_key_count;
     if ((size_t)argc != n)
         return base_err_set(err, BASE_E_INVALID, "%.*s has %zu partition key columns, not %d",
@@ -322,8 +323,6 @@ int vtabi_compute_partition_token(const struct model_table *table,
 
     struct base_slice *parts = sqlite3_malloc64(n * sizeof *parts);
     int rc = parts ? BASE_OK : base_err_no_memory(err, NULL);
-    base_buf_init(&values, VTABI_BUF_MAX);
-    base_buf_init(&pk, MODEL_PKEY_LEN_MAX);
 
     for (size_t i = 0; rc == BASE_OK && i < n; i++) {
         const size_t start = values.len;
@@ -345,8 +344,6 @@ int vtabi_compute_partition_token(const struct model_table *table,
     if (rc == BASE_OK)
         *token = model_token(base_buf_view(&pk));
 
-    base_buf_fini(&values);
-    base_buf_fini(&pk);
     sqlite3_free(parts);
     return rc;
 }

@@ -73,7 +73,7 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
 {
     const struct function *function = sqlite3_user_data(context);
     struct model_sql_value args[2] = {0}, result = {0};
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct base_err err;
 
     for (int i = 0; i < argc; i++) {
@@ -83,7 +83,6 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
     }
 
     base_err_clear(&err);
-    base_arena_init(&arena);
     const int rc = evaluate(function, args, &arena, &result, &err);
     if (result.kind == MODEL_SQL_JSON)
         result.kind = MODEL_SQL_TEXT; /* an index on an expression would not keep a subtype */
@@ -92,7 +91,6 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
         vtabi_set_result(context, &result);
     else
         vtabi_fail_function(context, base_err_wrap(&err, rc, "%s", function->name), &err);
-    base_arena_fini(&arena);
 }
 
 int vtabi_vector_functions_register(sqlite3 *db)

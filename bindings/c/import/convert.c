@@ -396,12 +396,9 @@ __attribute__((noinline)) static int convert_value(const struct conversion *c)
         break;
     }
 
-    struct base_buf scratch;
-    base_buf_init(&scratch, c->out->len_max);
-    const int rc = c->field->format.family == CAPI_STRUCT ? convert_struct(c, &scratch)
-                                                          : convert_list(c, &scratch);
-    base_buf_fini(&scratch);
-    return rc;
+    BASE_AUTO_BUF(scratch, c->out->len_max);
+    return c->field->format.family == CAPI_STRUCT ? convert_struct(c, &scratch)
+                                                  : convert_list(c, &scratch);
 }
 
 /* Sets *is_null for a value that SQL's INSERT takes as NULL: a NaN that the type cannot hold, or

@@ -72,9 +72,8 @@ static int print_cql(struct admini_inspect *in, int rc, struct base_buf *cql)
 
 static int print_schema(struct admini_inspect *in, const struct model_schema *schema)
 {
-    struct base_buf cql;
     int rc = BASE_OK;
-    base_buf_init(&cql, 1u << 30);
+    BASE_AUTO_BUF(cql, 1u << 30);
 
     for (size_t k = 0; k < schema->keyspace_count && rc == BASE_OK; k++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
@@ -89,7 +88,6 @@ static int print_schema(struct admini_inspect *in, const struct model_schema *sc
         }
     }
 
-    base_buf_fini(&cql);
     return rc;
 }
 
@@ -218,21 +216,18 @@ static int put_change(struct admini_inspect *in, struct base_arena *arena,
 
     if (!change->table_new && !change->keyspace_new)
         return BASE_OK;
-    struct base_buf cql;
-    base_buf_init(&cql, 1u << 30);
+    BASE_AUTO_BUF(cql, 1u << 30);
     int rc = change->table_new ? cql_describe_table(change->table_new, &cql)
                                : cql_describe_keyspace(change->keyspace_new, &cql);
     if (rc == BASE_OK)
         put_cql(line, &cql);
-    base_buf_fini(&cql);
     return rc == BASE_OK ? rc : base_err_set(in->err, rc, "%s", base_err_describe(rc));
 }
 
 static int print_log_entry(struct admini_inspect *in, uint64_t epoch, struct base_slice value)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct model_change change;
-    base_arena_init(&arena);
     int rc = model_change_decode(&arena, value, &change, in->err);
     admini_line_begin(&in->rows.line, "log_entry");
     admini_line_u64(&in->rows.line, "epoch", epoch);
@@ -240,7 +235,6 @@ static int print_log_entry(struct admini_inspect *in, uint64_t epoch, struct bas
         rc = put_change(in, &arena, &change);
     if (rc == BASE_OK)
         rc = admini_line_end(&in->rows.line, in->err);
-    base_arena_fini(&arena);
     return rc;
 }
 

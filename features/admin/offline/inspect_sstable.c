@@ -164,14 +164,13 @@ static int print_index_entry(struct sstable_printer *s, struct base_slice ckey)
     struct admini_rows *rows = &s->in->rows;
     const struct model_type *type = get_term_type(s);
     struct lsm_row_key row_key;
-    struct base_buf term, value;
+    BASE_AUTO_BUF(term, MODEL_PKEY_LEN_MAX);
+    BASE_AUTO_BUF(value, MODEL_PKEY_LEN_MAX);
     bool empty;
     uint8_t position;
     if (!lsm_index_get_row_key(ckey, &row_key))
         return base_err_set(s->in->err, BASE_E_CORRUPT, "malformed row key");
 
-    base_buf_init(&term, MODEL_PKEY_LEN_MAX);
-    base_buf_init(&value, MODEL_PKEY_LEN_MAX);
     int rc = model_pkey_decode(rows->partition.pkey, &term, s->in->err);
     struct base_reader reader = base_reader(base_buf_view(&term));
 
@@ -189,8 +188,6 @@ static int print_index_entry(struct sstable_printer *s, struct base_slice ckey)
     if (row_key.ckey.len)
         admini_rows_put_clustering(rows, row_key.ckey, (struct base_slice){0});
 
-    base_buf_fini(&term);
-    base_buf_fini(&value);
     return rc == BASE_OK ? admini_line_end(&rows->line, s->in->err) : rc;
 }
 

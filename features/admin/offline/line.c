@@ -265,13 +265,9 @@ static int put_literal(const struct model_type *type, struct base_slice value, s
 {
     const struct model_type tuple = {
         .kind = MODEL_TYPE_TUPLE, .frozen = true, .param_count = 1, .params = &type};
-    struct base_buf field;
-    base_buf_init(&field, LINE_SIZE_MAX);
-    int rc = model_element_put(&tuple, type, value, false, &field);
-    if (rc == BASE_OK)
-        rc = model_value_to_text(&tuple, base_buf_view(&field), out, NULL);
-    base_buf_fini(&field);
-    return rc;
+    BASE_AUTO_BUF(field, LINE_SIZE_MAX);
+    BASE_TRY(model_element_put(&tuple, type, value, false, &field));
+    return model_value_to_text(&tuple, base_buf_view(&field), out, NULL);
 }
 
 void admini_line_value(struct admini_line *line, const char *name, const struct model_type *type,

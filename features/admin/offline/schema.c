@@ -44,7 +44,7 @@ size_t admin_count_members(const char *dir)
     char resolved[NODE_PATH_LEN_MAX], file[NODE_PATH_LEN_MAX + 32];
     struct cat_catalog *catalog;
     struct ring_state *ring;
-    struct base_buf bytes;
+    BASE_AUTO_BUF(bytes, SIZE_MAX);
     size_t count = 0;
 
     if (node_resolve_path(dir, true, resolved, NULL) != BASE_OK)
@@ -53,14 +53,12 @@ size_t admin_count_members(const char *dir)
     if (cat_open_file(node_posix_fs(), file, &catalog, NULL) != BASE_OK)
         return 0;
 
-    base_buf_init(&bytes, SIZE_MAX);
     if (cat_ring_load(catalog, &bytes, NULL) == BASE_OK &&
         ring_state_decode(base_buf_view(&bytes), &ring, NULL) == BASE_OK) {
         count = ring->member_count;
         ring_state_release(ring);
     }
 
-    base_buf_fini(&bytes);
     cat_close(catalog);
     return count;
 }

@@ -37,9 +37,8 @@ void auth_log_slow_query(struct node *node, const struct auth_audit_request *req
 
     /* The text is quoted, so that a client cannot forge a line of the log. */
     struct authi_audit_record record = {0};
-    struct base_buf text;
+    BASE_AUTO_BUF(text, SIZE_MAX);
     authi_audit_record_set_text(&record, request->statement.text, TEXT_MAX, false);
-    base_buf_init(&text, SIZE_MAX);
     if (base_json_put_string(&text, record.text) == BASE_OK)
         base_log_of(BASE_LOG_OF_node, node->log, BASE_LOG_INFO,
                     "slow query: %" PRIu64 " ms (slow_query_log_timeout %" PRIu64
@@ -50,5 +49,4 @@ void auth_log_slow_query(struct node *node, const struct auth_audit_request *req
                     record.is_redacted    ? " " BASE_REDACTED
                     : record.is_truncated ? " ..."
                                           : "");
-    base_buf_fini(&text);
 }

@@ -288,9 +288,8 @@ static void record_tree(struct recorder *r, const struct auth_audit_statement *s
 /* A statement that failed before it was prepared comes without its syntax tree. */
 static void parse_and_record(struct recorder *r, struct auth_audit_statement s)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct cql_statement *parsed;
-    base_arena_init(&arena);
     if (!s.tree && !s.access && s.text.len && s.text.len <= AUTHI_AUDIT_TEXT_MAX &&
         s.text.len <= r->parse_left) {
         r->parse_left -= s.text.len;
@@ -298,7 +297,6 @@ static void parse_and_record(struct recorder *r, struct auth_audit_statement s)
             s.tree = parsed;
     }
     record_tree(r, &s);
-    base_arena_fini(&arena);
 }
 
 void auth_audit_record_request(struct auth_audit *audit, const struct auth_audit_request *request,

@@ -11,18 +11,15 @@ static int identify(const struct backup_copy_side *side, const struct model_tabl
                     struct base_uuid *id, struct base_err *err)
 {
     char query[2 * MODEL_NAME_LEN_MAX + 128];
-    struct base_buf result;
+    BASE_AUTO_BUF(result, SIZE_MAX / 2);
     snprintf(
         query, sizeof query,
         "SELECT id FROM system_schema.tables WHERE keyspace_name = '%.*s' AND table_name = '%.*s'",
         BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
-    base_buf_init(&result, SIZE_MAX / 2);
-    const int rc = node_cql(side->session, base_slice_str(query), &result, err);
-    if (rc == BASE_OK)
-        base_digest(result.data, result.len, id->bytes);
-    base_buf_fini(&result);
-    return rc;
+    BASE_TRY(node_cql(side->session, base_slice_str(query), &result, err));
+    base_digest(result.data, result.len, id->bytes);
+    return BASE_OK;
 }
 
 int backupi_copy_identify(struct backup_table_copy *copy, struct base_err *err)

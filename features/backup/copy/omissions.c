@@ -237,12 +237,10 @@ int backup_copy_review_source(const struct backup_copy_job *job, bool is_repeate
     model_schema_release(schema);
     BASE_TRY(rc);
 
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     rc = node_is_cql_only(job->from.node) ? review_triggers(&r, &arena, err) : BASE_OK;
     if (!is_repeated && !job->copies_roles)
         backupi_copy_name_roles(job, &arena);
-    base_arena_fini(&arena);
 
     if (rc != BASE_OK || !r.refusal_count)
         return rc;

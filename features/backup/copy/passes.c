@@ -329,8 +329,7 @@ static int review_table(struct backup_copy_job *job, const struct model_schema *
 static int review_tables(struct backup_copy_job *job, struct base_err *err)
 {
     struct model_schema *source = backupi_copy_get_source_schema(job);
-    struct base_buf losses;
-    base_buf_init(&losses, SIZE_MAX);
+    BASE_AUTO_BUF(losses, SIZE_MAX);
 
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < source->table_count; i++)
@@ -347,7 +346,6 @@ static int review_tables(struct backup_copy_job *job, struct base_err *err)
         job->has_consent = rc == BASE_OK;
     }
 
-    base_buf_fini(&losses);
     model_schema_release(source);
     return rc;
 }

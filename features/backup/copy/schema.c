@@ -145,8 +145,7 @@ static int create_annotated(const struct backup_copy_job *job, struct base_slice
 static int execute_ddl(const struct backup_copy_job *job, int describe_rc, struct base_buf *text,
                        struct base_err *err)
 {
-    struct base_buf result;
-    base_buf_init(&result, 1u << 20);
+    BASE_AUTO_BUF(result, 1u << 20);
     int rc = describe_rc == BASE_OK
                  ? create_annotated(job, base_buf_view(text), &result, err)
                  : base_err_set(err, describe_rc, "%s", base_err_describe(describe_rc));
@@ -154,7 +153,6 @@ static int execute_ddl(const struct backup_copy_job *job, int describe_rc, struc
         usleep(SCHEMA_REFRESH_US);
         rc = node_wait_ready(job->to.session, err);
     }
-    base_buf_fini(&result);
     base_buf_reset(text);
     return rc;
 }
@@ -214,8 +212,7 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
 {
     struct model_keyspace keyspace = *source;
     struct backup_topology origin = {0}, topology;
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
 
     int rc;
     int64_t since_us = 0;
@@ -238,7 +235,6 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
     if (rc == BASE_OK)
         report_replication(job, &keyspace, &topology, text);
 
-    base_arena_fini(&arena);
     return rc;
 }
 
@@ -356,14 +352,12 @@ static int create_keyspace(const struct backup_copy_job *job, const struct model
 int backupi_copy_schema(const struct backup_copy_job *job, struct base_err *err)
 {
     struct model_schema *schema = backupi_copy_get_source_schema(job);
-    struct base_buf text;
-    base_buf_init(&text, 64u << 20);
+    BASE_AUTO_BUF(text, 64u << 20);
     int rc = backupi_copy_check_names(job, schema, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->keyspace_count; i++)
         if (backupi_copy_is_named(&job->names, schema->keyspaces[i].name, (struct base_slice){0}) &&
             !backupi_copy_is_skipped(job, schema->keyspaces[i].name, (struct base_slice){0}))
             rc = create_keyspace(job, &schema->keyspaces[i], &text, err);
-    base_buf_fini(&text);
     model_schema_release(schema);
     return rc;
 }
@@ -372,8 +366,7 @@ void backupi_copy_indexes(struct backup_copy_job *job, const struct model_table 
 {
     struct model_schema *existing = node_schema(job->to.node);
     const struct model_table *target = model_schema_table(existing, table->keyspace, table->name);
-    struct base_buf text;
-    base_buf_init(&text, 1u << 20);
+    BASE_AUTO_BUF(text, 1u << 20);
 
     for (size_t i = 0; target && i < table->index_count; i++) {
         const struct model_index *index = &table->indexes[i];
@@ -399,7 +392,6 @@ void backupi_copy_indexes(struct backup_copy_job *job, const struct model_table 
         }
     }
 
-    base_buf_fini(&text);
     model_schema_release(existing);
 }
 
@@ -407,8 +399,7 @@ void backupi_copy_constraints(struct backup_copy_job *job)
 {
     struct model_schema *schema = backupi_copy_get_source_schema(job);
     struct model_schema *existing = node_schema(job->to.node);
-    struct base_buf text;
-    base_buf_init(&text, 64u << 20);
+    BASE_AUTO_BUF(text, 64u << 20);
     for (size_t t = 0; t < schema->table_count; t++) {
         const struct model_table *table = schema->tables_by_id[t], *target;
         if (!backupi_copy_is_table_selected(job, table) ||
@@ -431,7 +422,6 @@ void backupi_copy_constraints(struct backup_copy_job *job)
         }
         backupi_copy_set_deferral(job, table, has_failed);
     }
-    base_buf_fini(&text);
     model_schema_release(existing);
     model_schema_release(schema);
 }

@@ -345,8 +345,7 @@ static int copy_file(struct backup_store_copy *c, const char *source_dir,
     BASE_SCOPED(char, source, PATH_SIZE, err);
     BASE_SCOPED(char, target, PATH_SIZE, err);
     struct base_file *from = NULL, *to = NULL;
-    struct base_buf name;
-    base_buf_init(&name, PATH_SIZE);
+    BASE_AUTO_BUF(name, PATH_SIZE);
 
     int rc = base_json_get_string(description, "path", &name);
     if (rc != BASE_OK || memmem(name.data, name.len, "..", 2))
@@ -369,7 +368,6 @@ static int copy_file(struct backup_store_copy *c, const char *source_dir,
 
     base_file_close(from);
     base_file_close(to);
-    base_buf_fini(&name);
     return rc;
 }
 

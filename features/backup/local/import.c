@@ -171,8 +171,7 @@ static int add_losses(struct node_session *session, const struct model_table *ta
 static int check_losses(struct node_session *session, const struct model_table *table,
                         const struct saved_table *saved, size_t count, struct base_err *err)
 {
-    struct base_buf losses;
-    base_buf_init(&losses, SIZE_MAX);
+    BASE_AUTO_BUF(losses, SIZE_MAX);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = add_losses(session, table, &saved[i], &losses, err);
@@ -184,7 +183,6 @@ static int check_losses(struct node_session *session, const struct model_table *
                           "nothing was imported; use a new table with the snapshot's definition, "
                           "or accept these losses with --yes:\n%.*s",
                           (int)losses.len - 1, (const char *)losses.data);
-    base_buf_fini(&losses);
     return rc;
 }
 

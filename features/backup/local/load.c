@@ -61,8 +61,7 @@ static int check_type(const struct model_column *from, const struct model_column
         return BASE_OK;
 
     /* Both types are printed into one buffer for the error message. */
-    struct base_buf text;
-    base_buf_init(&text, SIZE_MAX);
+    BASE_AUTO_BUF(text, SIZE_MAX);
     int rc = model_type_print(from->type, &text);
     const size_t len = text.len;
     if (rc == BASE_OK)
@@ -79,7 +78,6 @@ static int check_type(const struct model_column *from, const struct model_column
         rc = base_err_no_memory(err, NULL);
     }
 
-    base_buf_fini(&text);
     return rc;
 }
 

@@ -59,8 +59,7 @@ int backup_load_create_table(struct node_session *session, const struct model_ta
                              struct base_err *err)
 {
     struct model_table copy = *table;
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     copy.truncated_us = INT64_MIN;
     copy.truncated_epoch = 0;
     int rc = node_assign_restored_id(&arena, &copy,
@@ -69,7 +68,6 @@ int backup_load_create_table(struct node_session *session, const struct model_ta
         rc = lower_drop_times(&arena, &copy, node_cluster_timestamp(node_session_node(session)));
     rc = rc == BASE_OK ? node_run_ddl(session, build_creation, &copy, err)
                        : base_err_no_memory(err, NULL);
-    base_arena_fini(&arena);
     return rc;
 }
 

@@ -135,9 +135,8 @@ int backup_replication_put_warning(const struct model_keyspace *keyspace,
     if (model_keyspace_is_diagnostic(keyspace->name) || (!is_short && !is_single))
         return BASE_OK;
 
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     struct model_options replication;
-    base_arena_init(&arena);
     int rc = backup_replication_get_default(topology, &arena, &replication);
     if (rc == BASE_OK)
         rc = base_buf_printf(
@@ -150,7 +149,6 @@ int backup_replication_put_warning(const struct model_keyspace *keyspace,
     if (rc == BASE_OK)
         rc = cql_describe_map(&replication, out);
 
-    base_arena_fini(&arena);
     return rc;
 }
 

@@ -264,9 +264,8 @@ void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema)
 void backup_put_json_time(struct base_json_writer *json, const char *key, int64_t ms)
 {
     uint8_t value[8];
-    struct base_buf text;
+    BASE_AUTO_BUF(text, 64);
     base_put_be64(value, (uint64_t)ms);
-    base_buf_init(&text, 64);
     base_json_key(json, key);
     const int rc = model_value_to_text(model_type_scalar(MODEL_TYPE_TIMESTAMP),
                                        base_slice(value, sizeof value), &text, NULL);
@@ -276,18 +275,15 @@ void backup_put_json_time(struct base_json_writer *json, const char *key, int64_
         base_json_string(json, NULL, base_buf_view(&text));
     else
         base_json_null(json, NULL);
-    base_buf_fini(&text);
 }
 
 bool backup_parse_time(struct base_slice text, int64_t *ms)
 {
-    struct base_buf value;
-    base_buf_init(&value, 64);
+    BASE_AUTO_BUF(value, 64);
     const bool is_valid =
         model_scalar_from_text(model_type_scalar(MODEL_TYPE_TIMESTAMP), text, &value) == BASE_OK &&
         value.len == sizeof *ms;
     *ms = is_valid ? (int64_t)base_get_be64(value.data) : 0;
-    base_buf_fini(&value);
     return is_valid;
 }
 
@@ -375,13 +371,9 @@ static int describe_table(const struct model_schema *schema, const struct model_
                           struct base_buf *out)
 {
     struct model_table unowned = *table;
-    struct base_arena arena;
-    base_arena_init(&arena);
-    int rc = node_remove_owning_db(&arena, &unowned);
-    if (rc == BASE_OK)
-        rc = cql_describe_table_script(schema, &unowned, out);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_AUTO_ARENA(arena);
+    BASE_TRY(node_remove_owning_db(&arena, &unowned));
+    return cql_describe_table_script(schema, &unowned, out);
 }
 
 int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
@@ -390,10 +382,9 @@ int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
 {
     const struct model_keyspace *keyspace = model_schema_keyspace(origin->schema, table->keyspace);
     struct base_fs *fs = origin->node->fs;
-    struct base_buf manifest, bytes;
+    BASE_AUTO_BUF(manifest, FILE_SIZE_MAX);
+    BASE_AUTO_BUF(bytes, FILE_SIZE_MAX);
     char name[BACKUPI_SNAPSHOT_NAME_SIZE];
-    base_buf_init(&manifest, FILE_SIZE_MAX);
-    base_buf_init(&bytes, FILE_SIZE_MAX);
 
     int rc = save_rows(origin, table, dir, &manifest, err);
     if (rc == BASE_OK) {
@@ -413,7 +404,5 @@ int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
     if (rc == BASE_OK)
         rc = write_file(fs, dir, BACKUPI_SNAPSHOT_MANIFEST, BASE_OK, &manifest, err);
 
-    base_buf_fini(&manifest);
-    base_buf_fini(&bytes);
     return rc == BASE_OK ? base_fs_sync_dir(fs, dir, err) : rc;
 }

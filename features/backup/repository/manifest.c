@@ -49,13 +49,11 @@ static void *allocate(struct decoder *d, size_t size)
 /* Returns a string member, which has no control characters. */
 static const char *get_text(struct decoder *d, struct base_slice object, const char *key)
 {
-    struct base_buf text;
-    base_buf_init(&text, TEXT_LEN_MAX);
+    BASE_AUTO_BUF(text, TEXT_LEN_MAX);
     check_member(d, base_json_get_string(object, key, &text) == BASE_OK, key);
     char *copy = allocate(d, text.len);
     for (size_t i = 0; copy && i < text.len; i++)
         copy[i] = text.data[i] < ' ' || text.data[i] == 0x7f ? '?' : (char)text.data[i];
-    base_buf_fini(&text);
     return copy ? copy : "";
 }
 
@@ -349,8 +347,7 @@ static int encode_backup(const struct backup_set *base, const struct backup_set 
                          bool has_checksums, struct base_buf *out)
 {
     struct base_json_writer w;
-    struct base_buf bytes;
-    base_buf_init(&bytes, BACKUPI_MANIFEST_SIZE_MAX);
+    BASE_AUTO_BUF(bytes, BACKUPI_MANIFEST_SIZE_MAX);
 
     base_json_writer_init(&w, out);
     base_json_open_object(&w, NULL);
@@ -376,7 +373,6 @@ static int encode_backup(const struct backup_set *base, const struct backup_set 
     if (rc == BASE_OK && has_metadata && b->ring &&
         (rc = ring_state_encode(b->ring, &bytes)) == BASE_OK)
         base_json_hex(&w, "ring", base_buf_view(&bytes));
-    base_buf_fini(&bytes);
 
     base_json_open_array(&w, "nodes");
     for (size_t i = 0; i < b->node_count + b->absent_count; i++)

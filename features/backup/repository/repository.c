@@ -237,7 +237,7 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
                 struct base_err *err)
 {
     char key[BACKUPI_KEY_SIZE], base_id[BACKUP_ID_SIZE];
-    struct base_buf text;
+    BASE_AUTO_BUF(text, BACKUPI_MANIFEST_SIZE_MAX);
     struct backup_set *backup = calloc(1, sizeof *backup);
     *out = NULL;
     if (!backup)
@@ -245,7 +245,6 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
 
     base_arena_init(&backup->arena);
     snprintf(backup->id, sizeof backup->id, "%s", id);
-    base_buf_init(&text, BACKUPI_MANIFEST_SIZE_MAX);
 
     backupi_get_manifest_key(id, key);
     int rc = backupi_is_valid_id(id) ? store->ops->get(store, key, append_to_manifest, &text, err)
@@ -256,7 +255,6 @@ int backup_load(struct backup_objects *store, const char *id, struct backup_set 
     if (rc == BASE_OK)
         rc = text.len > 0 ? backupi_manifest_decode(base_buf_view(&text), store->keys, backup, err)
                           : base_err_set(err, BASE_E_CORRUPT, "it is empty");
-    base_buf_fini(&text);
 
     if (rc == BASE_OK) {
         *out = backup;

@@ -206,12 +206,10 @@ static void set_up_member(struct backup_source *s, size_t index, struct base_sli
     struct backup_member *m = &s->members[index];
     struct endpoint *e = &s->connections->endpoints[index];
     struct node_endpoint at = *contact;
-    struct base_buf address;
 
-    base_buf_init(&address, sizeof e->name - 1);
+    BASE_AUTO_BUF(address, sizeof e->name - 1);
     if (base_json_get_string(entry, "address", &address) == BASE_OK && address.len > 0)
         memcpy(e->name, address.data, address.len);
-    base_buf_fini(&address);
     m->name = e->name;
 
     if (!base_slice_equal(base_json_member(entry, "self"), BASE_SLICE_LIT("true")))

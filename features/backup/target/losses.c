@@ -133,8 +133,7 @@ int backupi_confirm_losses(struct node_session *session, struct backup_restore *
                            const struct backupi_selection *s, struct base_err *err)
 {
     struct model_schema *schema = node_schema(node_session_node(session));
-    struct base_buf losses;
-    base_buf_init(&losses, SIZE_MAX);
+    BASE_AUTO_BUF(losses, SIZE_MAX);
 
     for (size_t i = 0; i < s->table_count; i++)
         add_table_losses(s, schema, &s->tables[i], &losses);
@@ -150,7 +149,6 @@ int backupi_confirm_losses(struct node_session *session, struct backup_restore *
     if (rc == BASE_OK && losses.len)
         rc = s->target->confirm(s->target->ctx, err);
 
-    base_buf_fini(&losses);
     model_schema_release(schema);
     return rc;
 }

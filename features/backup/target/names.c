@@ -147,8 +147,7 @@ void backup_warn_of_uncommitted(const char *dir, const struct backup_set *backup
                                 void (*warn)(void *ctx, const char *text), void *ctx)
 {
     struct backupi_selection s = {.backup = backup};
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     const bool is_read = read_registry(dir, &arena, &s, NULL) == BASE_OK && s.has_database;
 
     for (size_t i = 0; is_read && i < backup->schema->table_count; i++) {
@@ -165,7 +164,6 @@ void backup_warn_of_uncommitted(const char *dir, const struct backup_set *backup
                  BACKUP_NAME_ARG(table));
         warn(ctx, text);
     }
-    base_arena_fini(&arena);
 }
 
 /* Choosing the names. */

@@ -74,8 +74,7 @@ void backupi_report_replication(const struct backupi_selection *s,
                                 const struct model_keyspace *from, const struct model_keyspace *to,
                                 const struct backup_topology *topology)
 {
-    struct base_buf text;
-    base_buf_init(&text, TEXT_SIZE_MAX);
+    BASE_AUTO_BUF(text, TEXT_SIZE_MAX);
     if (!model_options_equal(&to->replication, &from->replication) &&
         base_buf_printf(&text, "keyspace %.*s has the replication ", BASE_SLICE_ARG(to->name)) ==
             BASE_OK &&
@@ -88,7 +87,6 @@ void backupi_report_replication(const struct backupi_selection *s,
     if (backup_replication_put_warning(to, topology, &text) == BASE_OK && text.len &&
         base_buf_put(&text, "", 1) == BASE_OK)
         s->target->warn(s->target->ctx, (const char *)text.data);
-    base_buf_fini(&text);
 }
 
 int backupi_check_quorum(const struct model_options *replication,

@@ -149,7 +149,7 @@ static int decode_row(struct auth_restore *r, const struct model_table *table,
 {
     struct model_row head;
     struct model_cell cell;
-    struct base_buf scratch;
+    BASE_AUTO_BUF(scratch, SIZE_MAX);
     const int64_t now_s = node_now_s(node_session_node(r->session));
     int rc = BASE_OK;
     *out = (struct row){0};
@@ -161,7 +161,6 @@ static int decode_row(struct auth_restore *r, const struct model_table *table,
         if (cell.flags & MODEL_CELL_EXPIRING && (!out->ttl_s || cell.local_s - now_s < out->ttl_s))
             out->ttl_s = cell.local_s > now_s ? cell.local_s - now_s : 1;
 
-    base_buf_init(&scratch, SIZE_MAX);
     for (size_t i = 0; rc == BASE_OK && i < count; i++) {
         const struct model_column *column = model_table_column(table, base_slice_str(names[i]));
         struct cql_value *value = &out->values[i];
@@ -175,7 +174,6 @@ static int decode_row(struct auth_restore *r, const struct model_table *table,
             rc = base_err_no_memory(r->err, "restore roles");
     }
 
-    base_buf_fini(&scratch);
     return rc;
 }
 
@@ -407,11 +405,10 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
                                       .name = holder->values[NAME_AT].bytes};
     struct cql_resource cause = is_displaced(r, holder) ? role : *resource;
     char name[CQL_RESOURCE_TEXT_SIZE];
-    struct base_buf text;
+    BASE_AUTO_BUF(text, SIZE_MAX);
     if (cause.kind == CQL_RESOURCE_ALL_TABLES)
         cause.kind = CQL_RESOURCE_KEYSPACE;
 
-    base_buf_init(&text, SIZE_MAX);
     int rc = base_buf_printf(
         &text, "a grant was not restored, because %s %s; if it should apply, run: GRANT ",
         cql_resource_format(&cause, name),
@@ -428,7 +425,6 @@ static int warn_of_omission(struct auth_restore *r, const struct row *holder,
 
     if (rc == BASE_OK && (rc = base_buf_put(&text, "", 1)) == BASE_OK)
         r->selection->target->warn(r->selection->target->ctx, (const char *)text.data);
-    base_buf_fini(&text);
     return rc == BASE_OK ? rc : base_err_no_memory(r->err, "restore roles");
 }
 
@@ -674,16 +670,14 @@ static int restore_grant(struct auth_restore *r, struct row grant)
 /* Writes the grants, and sorts r->written_grants. */
 static int restore_grants(struct auth_restore *r)
 {
-    struct base_buf rows;
+    BASE_AUTO_BUF(rows, SIZE_MAX);
     size_t count;
-    base_buf_init(&rows, SIZE_MAX);
     int rc = read_rows(r, r->selection->grants, grant_columns, GRANT_COLUMN_COUNT, &rows);
     struct row *grants = get_rows(&rows, &count);
     if (rc == BASE_OK)
         rc = auth_create_grant_columns(r->session, r->err);
     for (size_t i = 0; rc == BASE_OK && i < count; i++)
         rc = restore_grant(r, grants[i]);
-    base_buf_fini(&rows);
     sort_grants(&r->written_grants);
     return rc;
 }

@@ -150,13 +150,10 @@ static int load_table(struct restore *r, struct backup_target_table *t, struct b
 static int flush_target(struct restore *r, struct base_err *err)
 {
     struct node *node = node_session_node(r->session);
-    struct base_buf result;
+    BASE_AUTO_BUF(result, SIZE_MAX);
     if (r->target->is_cluster)
         return BASE_OK;
-    base_buf_init(&result, SIZE_MAX);
-    const int rc = node->features->run_admin(node, r->session, "flush", NULL, 0, &result, err);
-    base_buf_fini(&result);
-    return rc;
+    return node->features->run_admin(node, r->session, "flush", NULL, 0, &result, err);
 }
 
 static void close_target(struct restore *r)

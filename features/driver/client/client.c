@@ -643,13 +643,12 @@ static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_
  * rejects it. */
 static int try_version(struct driver_connection *c, uint8_t version, struct base_err *err)
 {
-    struct base_arena arena;
+    BASE_AUTO_ARENA(arena);
     bool lz4 = false;
     int64_t until_ms = now_ms() + c->config.connect_timeout_ms;
     BASE_TRY(connect_any(c, until_ms, err));
 
     wire_init(c, version);
-    base_arena_init(&arena);
     int rc = BASE_OK;
     if (c->config.ssl)
         rc = start_tls(c, until_ms, err);
@@ -658,7 +657,6 @@ static int try_version(struct driver_connection *c, uint8_t version, struct base
     if (rc == BASE_OK)
         rc = send_startup(c, &arena, lz4 && c->config.lz4, err);
 
-    base_arena_fini(&arena);
     if (rc != BASE_OK)
         driver_close(c);
     return rc;

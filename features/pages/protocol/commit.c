@@ -133,12 +133,10 @@ static int encode_commit(struct pages_connection *db, struct pagesi_entry **out,
     if (db->head.store->log_bytes_max)
         bytes_max = pagesi_min(bytes_max, db->head.store->log_bytes_max);
 
-    struct base_buf bytes;
-    base_buf_init(&bytes, bytes_max);
+    BASE_AUTO_BUF(bytes, bytes_max);
     const int rc = add_commit(db, &bytes, err);
     if (base_buf_end(&bytes) == BASE_OK && rc == BASE_OK)
         *out = pagesi_entry_new(bytes.data, bytes.len);
-    base_buf_fini(&bytes);
 
     /* Only a checkpoint can begin an era. */
     const struct pagesi_commit *header = *out ? (const void *)(*out)->data : NULL;

@@ -173,8 +173,7 @@ int pages_list_writers(struct pages_connection *db, struct base_buf *names,
                        char leader[MODEL_DB_NAME_SIZE], struct base_err *err)
 {
     struct model_db_request request = {.kind = MODEL_DB_LIST};
-    struct base_buf waiting;
-    base_buf_init(&waiting, SIZE_MAX / 2);
+    BASE_AUTO_BUF(waiting, SIZE_MAX / 2);
     const struct pages_head_read rows = {.on_row = receive_names, .ctx = &waiting};
 
     int rc = pagesi_call_leader(&db->head, &request, &rows, NULL);
@@ -191,6 +190,5 @@ int pages_list_writers(struct pages_connection *db, struct base_buf *names,
 
     base_buf_record(names, base_buf_end(&waiting));
     base_buf_add_slice(names, base_buf_view(&waiting));
-    base_buf_fini(&waiting);
     return base_buf_end(names) == BASE_OK ? rc : base_err_no_memory(err, NULL);
 }
