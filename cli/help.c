@@ -6,6 +6,7 @@
 #include "cli/command_table.h"
 #include "cli/core/command.h"
 #include "config.h"
+#include "model/text/length.h"
 #include "node/client.h"
 
 enum { LINE_COLUMNS_MAX = 100, SUBCOMMAND_COLUMNS = 19, EVERYDAY_COLUMNS = 8 };
@@ -48,15 +49,6 @@ static const struct node_command_flag global_flags[] = {
 
 /* Help for a terminal. */
 
-/* Returns the number of characters in the first `len` bytes of the UTF-8 string `text`. */
-static int count_columns(const char *text, size_t len)
-{
-    int columns = 0;
-    for (size_t i = 0; i < len; i++)
-        columns += ((unsigned char)text[i] & 0xc0) != 0x80;
-    return columns;
-}
-
 /* Prints `text` wrapped at spaces, with an empty line between paragraphs. The cursor must be at
  * column `indent`, where continuation lines also start. */
 static void print_wrapped(const char *text, int indent)
@@ -64,7 +56,7 @@ static void print_wrapped(const char *text, int indent)
     int column = indent;
     while (*text) {
         size_t len = strcspn(text, " \n");
-        int width = count_columns(text, len);
+        int width = (int)model_text_count_characters(base_slice(text, len));
 
         if (column > indent && column + 1 + width > LINE_COLUMNS_MAX) {
             printf("\n%*s", indent, "");
@@ -88,7 +80,7 @@ static void print_wrapped(const char *text, int indent)
 /* Prints one entry of a two-column list whose first column is `width` characters wide. */
 static void print_entry(const char *term, int width, const char *text)
 {
-    printf("  %s%*s  ", term, width - count_columns(term, strlen(term)), "");
+    printf("  %s%*s  ", term, width - (int)model_text_count_characters(base_slice_str(term)), "");
     print_wrapped(text, width + 4);
 }
 
@@ -96,7 +88,7 @@ static void print_flags(const char *title, const struct node_command_flag *flags
 {
     int width = 0;
     for (const struct node_command_flag *flag = flags; flag->syntax; flag++) {
-        int columns = count_columns(flag->syntax, strlen(flag->syntax));
+        int columns = (int)model_text_count_characters(base_slice_str(flag->syntax));
         width = columns > width ? columns : width;
     }
     printf("\n%s:\n", title);

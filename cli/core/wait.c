@@ -5,10 +5,10 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "cli/core/command.h"
+#include "node/client.h"
 
 enum { NOTICE_AFTER_S = 5, MESSAGE_SIZE = 1024 };
 
@@ -60,9 +60,7 @@ static void format_messages(unsigned timeout_s, const char *what, const char *ou
 
 uint64_t cli_now_ns(void)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
+    return node_get_monotonic_ns(false);
 }
 
 void cli_wait_begin(const struct cli_options *options, const char *what, const char *outcome)
