@@ -26,8 +26,7 @@ static struct base_buf translated = {.len_max = 2 * NODE_LOCATION_URL_SIZE};
  * report one. */
 static int ask_other_port(const struct cli_options *o, uint16_t *port, struct base_err *err)
 {
-    struct base_arena arena;
-    base_arena_init(&arena);
+    BASE_AUTO_ARENA(arena);
     int rc;
 
     if (location.protocol == NODE_PROTOCOL_NATIVE) {
@@ -61,7 +60,6 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
         base_buf_fini(&json);
     }
 
-    base_arena_fini(&arena);
     return rc;
 }
 

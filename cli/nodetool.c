@@ -70,9 +70,8 @@ static int send_command(const struct cli_options *options, const char *name, int
 /* Returns true if the node's port accepts no connection. */
 static bool is_node_stopped(const struct cli_options *options)
 {
-    struct base_buf json = {0};
+    BASE_AUTO_BUF(json, 0);
     int rc = send_command(options, "version", 0, NULL, NULL, &json, NULL);
-    base_buf_fini(&json);
     return rc == BASE_E_UNAVAILABLE;
 }
 
@@ -179,8 +178,8 @@ static void announce_removal(const struct cli_options *options, const char *name
                              struct cli_nodetool_arguments *a)
 {
     static char dry_run[] = "--dry-run";
-    struct base_buf json = {0}, text;
-    base_buf_init(&text, RESPONSE_SIZE_MAX);
+    BASE_AUTO_BUF(json, 0);
+    BASE_AUTO_BUF(text, RESPONSE_SIZE_MAX);
     for (int i = 0; i < a->word_count; i++)
         if (strcmp(a->words[i], dry_run) == 0 || strcmp(a->words[i], "status") == 0)
             return;
@@ -190,9 +189,6 @@ static void announce_removal(const struct cli_options *options, const char *name
             BASE_OK &&
         admin_render(name, base_buf_view(&json), false, &text, NULL) == BASE_OK)
         fprintf(stderr, "%.*s", BASE_SLICE_ARG(base_buf_view(&text)));
-
-    base_buf_fini(&json);
-    base_buf_fini(&text);
 }
 
 /* Runs the command on the directory of --data, or else on the node. */

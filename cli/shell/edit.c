@@ -78,7 +78,7 @@ static void print_completions(const struct cli_completions *c)
 static unsigned char on_complete(EditLine *line, int key)
 {
     struct cli_editor *e;
-    struct base_buf text;
+    BASE_AUTO_BUF(text, 64 << 20);
     struct cli_completions c;
     unsigned char action = CC_ERROR;
     (void)key;
@@ -86,12 +86,9 @@ static unsigned char on_complete(EditLine *line, int key)
     el_get(line, EL_CLIENTDATA, &e);
     const LineInfo *info = el_line(line);
 
-    base_buf_init(&text, 64 << 20);
     if (base_buf_put_slice(&text, base_buf_view(&e->shell->input->pending)) != BASE_OK ||
-        base_buf_put(&text, info->buffer, (size_t)(info->cursor - info->buffer)) != BASE_OK) {
-        base_buf_fini(&text);
+        base_buf_put(&text, info->buffer, (size_t)(info->cursor - info->buffer)) != BASE_OK)
         return CC_ERROR;
-    }
 
     cli_shell_complete(e->shell, base_buf_view(&text), &c);
     size_t common = c.count ? common_prefix_length(&c) : 0;
@@ -110,7 +107,6 @@ static unsigned char on_complete(EditLine *line, int key)
     }
 
     base_arena_fini(&c.arena);
-    base_buf_fini(&text);
     return action;
 }
 

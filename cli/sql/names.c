@@ -79,7 +79,7 @@ static int hide_keyspace(struct cli_sql *sql, const char *keyspace, struct base_
 /* Returns INVALID if SQLite, which ignores case, would take another keyspace for this one. */
 static int refuse_namesake(struct cli_sql *sql, const char *keyspace, struct base_err *err)
 {
-    struct base_buf other = {.len_max = 1 << 20};
+    BASE_AUTO_BUF(other, 1 << 20);
     int rc = cli_sql_query(sql,
                            "SELECT keyspace FROM ringlet_tables WHERE keyspace = ?1 COLLATE NOCASE "
                            "AND keyspace <> ?1 LIMIT 1",
@@ -89,7 +89,6 @@ static int refuse_namesake(struct cli_sql *sql, const char *keyspace, struct bas
                           "the name of keyspace %s differs only in case from %s; open one as "
                           "URL/KEYSPACE and use plain table names",
                           keyspace, (const char *)other.data);
-    base_buf_fini(&other);
     return rc;
 }
 
@@ -102,7 +101,7 @@ int cli_sql_attach_barrier(struct cli_sql *sql, struct base_err *err)
 
 int cli_sql_hide_imports(struct cli_sql *sql, struct base_err *err)
 {
-    struct base_buf names = {.len_max = 1 << 20};
+    BASE_AUTO_BUF(names, 1 << 20);
     int rc = cli_sql_query(sql,
                            "SELECT name FROM pragma_database_list WHERE file = '' AND seq > 1 AND "
                            "name IN (SELECT keyspace FROM ringlet_tables)",
@@ -112,7 +111,6 @@ int cli_sql_hide_imports(struct cli_sql *sql, struct base_err *err)
         if (rc == BASE_OK && (rc = refuse_namesake(sql, name, err)) == BASE_OK &&
             !is_own(sql, name))
             rc = hide_keyspace(sql, name, err);
-    base_buf_fini(&names);
     return rc;
 }
 
@@ -137,7 +135,7 @@ int cli_sql_use_keyspace(struct cli_sql *sql, struct base_err *err)
 
 int cli_sql_import_referenced(struct cli_sql *sql, const char *text, struct base_err *err)
 {
-    struct base_buf names = {.len_max = 1 << 20};
+    BASE_AUTO_BUF(names, 1 << 20);
     int rc =
         cli_sql_query(sql,
                       "SELECT DISTINCT keyspace FROM ringlet_tables WHERE instr(lower(?1), "
@@ -147,7 +145,6 @@ int cli_sql_import_referenced(struct cli_sql *sql, const char *text, struct base
     FOREACH_STRING (name, names)
         if (rc == BASE_OK)
             rc = import_keyspace(sql, name, err);
-    base_buf_fini(&names);
     return rc;
 }
 

@@ -21,6 +21,7 @@
  *     cryptographic hash, so another role could otherwise supply a different statement with the
  *     same id. The hash cannot be replaced, because all ids would change. An earlier role of the
  *     same name counts as another role. */
+#include "base/scoped.h"
 #include "cql/cql.h"
 #include "cql/exec.h"
 #include "model/schema/table_changes.h"
@@ -224,7 +225,7 @@ static int compute_id(struct serveri_prepared *p, const struct cql_statement *st
 int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table *table)
 {
     uint8_t columns_id[BASE_DIGEST_LEN];
-    struct cql_column_spec *columns = calloc(table->column_count, sizeof *columns);
+    BASE_AUTO_FREE struct cql_column_spec *columns = calloc(table->column_count, sizeof *columns);
 
     if (!columns)
         return BASE_E_NOMEM;
@@ -232,9 +233,7 @@ int serveri_put_table_fingerprint(struct base_buf *buf, const struct model_table
     for (size_t i = 0; i < table->column_count; i++)
         columns[i] = (struct cql_column_spec){table->keyspace, table->name, table->columns[i].name,
                                               table->columns[i].type};
-    const int rc = cql_metadata_id(columns, table->column_count, columns_id);
-    free(columns);
-    BASE_TRY(rc);
+    BASE_TRY(cql_metadata_id(columns, table->column_count, columns_id));
 
     BASE_TRY(base_buf_put(buf, table->id.bytes, sizeof table->id.bytes));
     BASE_TRY(base_buf_put(buf, columns_id, sizeof columns_id));

@@ -94,29 +94,20 @@ int vtabi_check_definition(const struct vtabi_table *table, const struct sql_def
                            struct base_err *err)
 {
     struct sql_definition wanted = *definition, stored;
-    struct base_arena arena;
-    base_arena_init(&arena);
-    int rc = sql_definition_parse_stored(&arena, found, &stored, err);
-    if (rc == BASE_OK && sql_definition_is_known(definition, &stored, found)) {
-        base_arena_fini(&arena);
+    BASE_AUTO_ARENA(arena);
+    BASE_TRY(sql_definition_parse_stored(&arena, found, &stored, err));
+    if (sql_definition_is_known(definition, &stored, found))
         return BASE_OK;
-    }
-    if (rc == BASE_OK)
-        rc = sql_definition_spell_floats(&arena, found, &wanted, err);
-    if (rc == BASE_OK)
-        rc = sql_definition_fit_times(&arena, &wanted, schema, found, err);
+    BASE_TRY(sql_definition_spell_floats(&arena, found, &wanted, err));
+    BASE_TRY(sql_definition_fit_times(&arena, &wanted, schema, found, err));
 
     const struct node_definition cql = {.columns = wanted.columns, .with = wanted.with};
     unsigned ignored = 0;
     if (stored.column_count)
         ignored = NODE_IGNORE_COLUMN_NAMES | NODE_IGNORE_OMITTED_CHECKS |
                   (base_slice_equal(stored.with, definition->with) ? NODE_IGNORE_OPTIONS : 0);
-    if (rc == BASE_OK)
-        rc = node_compare_table(table->link->session, schema, found, &cql, ignored, err);
-    if (rc == BASE_OK && stored.column_count)
-        rc = sql_definition_compare(&wanted, &stored, found, err);
-    base_arena_fini(&arena);
-    return rc;
+    BASE_TRY(node_compare_table(table->link->session, schema, found, &cql, ignored, err));
+    return stored.column_count ? sql_definition_compare(&wanted, &stored, found, err) : BASE_OK;
 }
 
 /* Returns true if the table has declared the columns of `found` as `stored` lists them. */

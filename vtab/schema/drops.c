@@ -157,14 +157,12 @@ int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err)
 
 static int drop_with_cql(const struct vtabi_link *link, const char *name, struct base_err *err)
 {
-    struct base_buf result = {.len_max = VTABI_BUF_MAX};
+    BASE_AUTO_BUF(result, VTABI_BUF_MAX);
     char cql[512];
     sqlite3_snprintf(sizeof cql, cql, "DROP TABLE IF EXISTS \"%w\".\"%w\"", link->host->keyspace,
                      name);
 
-    const int rc = node_cql(link->session, base_slice_str(cql), &result, err);
-    base_buf_fini(&result);
-    return rc;
+    return node_cql(link->session, base_slice_str(cql), &result, err);
 }
 
 int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err)
@@ -177,7 +175,7 @@ int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err)
         return BASE_OK;
     }
 
-    struct base_buf ids = {.len_max = VTABI_BUF_MAX};
+    BASE_AUTO_BUF(ids, VTABI_BUF_MAX);
     for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier)
         base_buf_add(&ids, &drop->table_id, sizeof drop->table_id);
 
@@ -185,7 +183,6 @@ int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err)
     if (rc == BASE_OK)
         rc = node_drop_tables(link->session, (const struct base_uuid *)ids.data,
                               ids.len / sizeof(struct base_uuid), err);
-    base_buf_fini(&ids);
     link->has_stored |= rc == BASE_OK;
     return rc;
 }

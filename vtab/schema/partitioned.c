@@ -175,7 +175,7 @@ static int control_mirror(sqlite3_file *file, int op, void *arg)
 static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file,
                            struct base_buf *out, struct base_err *err)
 {
-    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     int rc = p->hash ? vtabi_peek_names(file, IS_TABLE, &names, err) : BASE_OK;
 
     for (size_t at = 0, size; rc == BASE_OK && at < names.len; at += size) {
@@ -184,21 +184,19 @@ static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file
         if (vtabi_mirror_has_table(p->host, name))
             rc = base_buf_put(out, name, size);
     }
-    base_buf_fini(&names);
     return rc;
 }
 
 /* Refuses a commit that adds a collision. One that removes some of several must succeed. */
 static int check_commit(const struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
 {
-    struct base_buf found = {.len_max = VTABI_BUF_MAX};
+    BASE_AUTO_BUF(found, VTABI_BUF_MAX);
     int rc = list_collisions(p, file, &found, err);
     if (rc == BASE_OK && found.len > p->collisions.len)
         rc = base_err_set(err, BASE_E_EXISTS,
                           "a partitioned table named %s already exists, which CREATE TABLE IF NOT "
                           "EXISTS cannot see; omit the CREATE, or choose another name",
                           (const char *)found.data + p->collisions.len);
-    base_buf_fini(&found);
     return rc;
 }
 
@@ -281,13 +279,12 @@ static int check_unused_in_main(sqlite3 *db, const char *name, struct base_err *
 
     /* Recent versions of SQLite reload no schema inside xCreate. The transaction cannot
      * have changed a stale one, and the query has locked the file, so that is up to date. */
-    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     char *condition = sqlite3_mprintf(IS_TABLE " AND name = %Q COLLATE NOCASE", name);
     rc = vtabi_peek_names(find_file(db, "main"), condition, &names, err);
     if (rc == BASE_OK && names.len)
         rc = base_err_set(err, BASE_E_EXISTS, "table main.%s already exists", name);
     sqlite3_free(condition);
-    base_buf_fini(&names);
     return rc;
 }
 

@@ -422,13 +422,12 @@ static int describe_state(const struct node *node, const struct backup_checkpoin
     if (c->kind == BACKUP_CHECKPOINT_MARK)
         base_json_hex(json, "gains", base_buf_view(&c->catalog));
 
-    struct base_buf bytes = {.len_max = SIZE_MAX};
+    BASE_AUTO_BUF(bytes, SIZE_MAX);
     int rc = model_schema_encode(c->schema, &bytes);
     base_json_hex(json, "schema", base_buf_view(&bytes));
     base_buf_reset(&bytes);
     if (rc == BASE_OK && c->ring && (rc = ring_state_encode(c->ring, &bytes)) == BASE_OK)
         base_json_hex(json, "ring", base_buf_view(&bytes));
-    base_buf_fini(&bytes);
     return rc;
 }
 

@@ -411,11 +411,10 @@ static int wrap_body(const struct backup_keys *keys, const struct backup_set *b,
 int backupi_manifest_encode(const struct backup_keys *keys, const struct backup_set *base,
                             const struct backup_set *backup, struct base_buf *out)
 {
-    struct base_buf body = {.len_max = BACKUPI_MANIFEST_SIZE_MAX};
+    BASE_AUTO_BUF(body, BACKUPI_MANIFEST_SIZE_MAX);
     int rc = encode_backup(base, backup, !keys, &body);
     if (rc == BASE_OK)
         rc = wrap_body(keys, backup, base_buf_view(&body), out);
-    base_buf_fini(&body);
     return rc;
 }
 
@@ -423,13 +422,12 @@ int backupi_put_manifest(struct backup_objects *store, const struct backup_set *
                          const struct backup_set *backup, struct base_err *err)
 {
     char key[BACKUPI_KEY_SIZE];
-    struct base_buf text = {.len_max = BACKUPI_MANIFEST_SIZE_MAX};
+    BASE_AUTO_BUF(text, BACKUPI_MANIFEST_SIZE_MAX);
     backupi_get_manifest_key(backup->id, key);
 
     int rc = base_err_explain(err, backupi_manifest_encode(store->keys, base, backup, &text),
                               "encode the manifest");
     if (rc == BASE_OK)
         rc = backup_objects_put_bytes(store, key, base_buf_view(&text), err);
-    base_buf_fini(&text);
     return rc;
 }

@@ -261,7 +261,7 @@ static void *run_worker(void *shipper)
     struct shipper *s = shipper;
     const struct backup_set *marks = s->source->backup;
     const size_t worker = s->next_worker++;
-    struct base_buf frames = {.len_max = SIZE_MAX};
+    BASE_AUTO_BUF(frames, SIZE_MAX);
     BASE_ASSERT(worker < BACKUP_WORKERS);
 
     for (size_t i; (i = s->next_node++) < marks->node_count;) {
@@ -283,7 +283,6 @@ static void *run_worker(void *shipper)
             s->has_timeout = true;
     }
 
-    base_buf_fini(&frames);
     return NULL;
 }
 

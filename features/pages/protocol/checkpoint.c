@@ -9,6 +9,7 @@
  *    each block.
  * 4. It fetches three times for every PAGES_PREFETCH_MAX logged blocks or changed leaves, whatever
  *    the sizes of the database and the cache. */
+#include "base/scoped.h"
 #include "features/pages/protocol/protocol_private.h"
 
 enum { CHUNK_OBJECTS = 64 };
@@ -159,11 +160,9 @@ static int mark_changes(struct upload *upload)
     const struct pages_scratch *changes = &upload->db->changes;
     const struct pagesi_snapshot *snapshot = &upload->db->snapshot;
     const size_t bitmap_len = count_bits(upload) / 8 + 1;
-    uint32_t *in_memory = calloc(changes->in_memory.count + 1, sizeof *in_memory);
-    if (!in_memory || !(upload->changed = calloc(1, bitmap_len))) {
-        free(in_memory);
+    BASE_AUTO_FREE uint32_t *in_memory = calloc(changes->in_memory.count + 1, sizeof *in_memory);
+    if (!in_memory || !(upload->changed = calloc(1, bitmap_len)))
         return base_err_no_memory(upload->err, NULL);
-    }
 
     if (changes->spilled.len)
         memcpy(upload->changed, changes->spilled.data,
@@ -172,7 +171,6 @@ static int mark_changes(struct upload *upload)
     for (size_t i = 0; i < changes->in_memory.count; i++)
         if (in_memory[i] < upload->new_blocks)
             pagesi_set_bit(upload->changed, in_memory[i]);
-    free(in_memory);
 
     for (size_t i = 0; i < snapshot->patch_count; i++)
         if (snapshot->patches[i].block < upload->new_blocks)
