@@ -765,9 +765,12 @@ static void start_batchlog_write(struct repl *repl, struct repli_write_op *op)
 
 int repli_write_check_allowed(const struct repl *repl, bool client, struct base_err *err)
 {
-    if (repl->closing || (client && (repl->draining || repl->is_departing)))
+    if (repl->closing || (client && repl->draining))
         return base_err_set(err, BASE_E_CLOSED, "write: this node is %s; nothing was written",
-                            repl->draining && !repl->closing ? "drained" : "closing");
+                            repl->closing ? "closing" : "drained");
+    if (client && repl->is_departing) /* drivers then try another node */
+        return base_err_set(err, BASE_E_UNAVAILABLE,
+                            "write: this node is about to leave the cluster; use another node");
     if (client &&
         /* the cluster may have been upgraded past a coordinator-only node */
         repli_check_cluster_version(repl, err) != BASE_OK)

@@ -59,7 +59,7 @@ bool repli_may_replay(struct repl *repl, const struct repl_write *write, int64_t
  * purged, the updates are then discarded like any hint that is too old. */
 int64_t repli_get_view_updates_time(struct repl *repl, struct base_slice updates);
 /* Returns OK if this node accepts writes now, or CLOSED if it is closing. If `client` is true, the
- * write is a client's, and also fails if the node is drained or about to leave (CLOSED), is too old
+ * write is a client's, and also fails if the node is drained (CLOSED), is about to leave or too old
  * for the cluster's version (UNAVAILABLE), or fails repli_clocks_check_writable(). */
 BASE_MUST int repli_write_check_allowed(const struct repl *repl, bool client, struct base_err *err);
 /* Returns true if a write of this coordinator still awaits a replica, or a member that is to store

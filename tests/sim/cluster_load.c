@@ -445,7 +445,9 @@ static void check_condition(struct cl_client *c)
                  c->op->number);
 }
 
-bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcome *o)
+/* Returns whether the request was refused for its coordinator's clock, and that clock really
+ * differs by more than the threshold from those of at least half of the members. */
+static bool is_refused_for_clock(struct cluster_node *node, const struct repl_outcome *o)
 {
     struct cluster_world *w = node->world;
     const struct ring_state *ring = repl_ring(node->repl);
@@ -469,6 +471,16 @@ bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcom
                          w->options.config.clock_fail_ns;
     }
     return 2 * differing >= ring->member_count;
+}
+
+bool cl_is_rightly_refused(struct cluster_node *node, const struct repl_outcome *o)
+{
+    if (o->rc != BASE_E_UNAVAILABLE || !strstr(o->err.text, "about to leave the cluster"))
+        return is_refused_for_clock(node, o);
+
+    const struct ring_state *ring = repl_ring(node->repl);
+    const int self = ring_member_find(ring, node->host_id);
+    return self < 0 || ring->members[self].gone || ring->members[self].state == RING_MEMBER_LEAVING;
 }
 
 static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome *o,
@@ -505,7 +517,7 @@ static enum cm_outcome outcome_of(struct cl_client *c, const struct repl_outcome
         cluster_fail(load->w, "%s at level %d through %s ends with %s: %s", spec, o->consistency,
                      node->address, base_err_describe(o->rc), o->err.text);
     }
-    if (load->calm && o->rc != BASE_E_CONDITION && !table_gone && !cl_is_refused_for_clock(node, o))
+    if (load->calm && o->rc != BASE_E_CONDITION && !table_gone && !cl_is_rightly_refused(node, o))
         cluster_fail(load->w,
                      "%s at level %d through %s ends with %s although nothing is wrong: %s", spec,
                      o->consistency, node->address, base_err_describe(o->rc), o->err.text);

@@ -198,9 +198,9 @@ void cl_node_ends(struct cl_load *load, struct cluster_node *node);
 void cl_abandon(struct cl_load *load, const struct cluster_node *node);
 /* Kills the node's process, after closing its reads and abandoning its unfinished writes. */
 void cl_kill(struct cl_load *load, struct cluster_node *node, bool power);
-/* Returns whether the request was refused for its coordinator's clock, and that clock really
- * differs by more than the threshold from those of at least half of the members. */
-bool cl_is_refused_for_clock(struct cluster_node *node, const struct repl_outcome *o);
+/* Returns whether the node has refused a write with reason, although no fault was injected: its
+ * clock is wrong, or it is in the last step of its decommission. */
+bool cl_is_rightly_refused(struct cluster_node *node, const struct repl_outcome *o);
 /* Returns whether `node` is a write replica of the range. */
 bool cl_owns(const struct ring_state *ring, const struct ring_range *range,
              const struct cluster_node *node);

@@ -211,7 +211,7 @@ static void check_error(struct wl_client *client, const struct repl_outcome *out
                               (rc == BASE_E_CORRUPT && load->may_be_fenced);
     const bool has_cause = !load->calm || load->log.schema->epoch > base->schema->epoch ||
                            (is_timeout && client->run->workload->uses_paxos) ||
-                           cl_is_refused_for_clock(base->node, outcome);
+                           cl_is_rightly_refused(base->node, outcome);
     if (!is_temporary || !has_cause)
         cluster_fail(load->w, "%s: a request at level %d through %s ends with %s%s: %s",
                      client->run->workload->name, outcome->consistency, base->node->address,
