@@ -21,6 +21,23 @@ bool base_slice_equal_nocase(struct base_slice a, struct base_slice b)
     return true;
 }
 
+struct base_slice base_slice_cut(struct base_slice *rest, char separator)
+{
+    const struct base_slice all = *rest;
+    const uint8_t *at = all.len ? memchr(all.data, separator, all.len) : NULL;
+    const size_t len = at ? (size_t)(at - all.data) : all.len;
+    *rest = at ? base_slice(at + 1, all.len - len - 1) : (struct base_slice){0};
+    return base_slice(all.data, len);
+}
+
+bool base_slices_contain(const struct base_slice *all, size_t count, struct base_slice wanted)
+{
+    for (size_t i = 0; i < count; i++)
+        if (base_slice_equal(all[i], wanted))
+            return true;
+    return false;
+}
+
 void base_buf_init(struct base_buf *buf, size_t len_max)
 {
     *buf = (struct base_buf){.len_max = len_max};
@@ -220,6 +237,21 @@ void base_uuid_print(struct base_uuid id, char *text)
         *text++ = hex[id.bytes[i] & 15];
     }
     *text = 0;
+}
+
+struct base_uuid_text base_uuid_text(struct base_uuid id)
+{
+    struct base_uuid_text out;
+    base_uuid_print(id, out.text);
+    return out;
+}
+
+bool base_uuids_contain(const struct base_uuid *all, size_t count, struct base_uuid wanted)
+{
+    for (size_t i = 0; i < count; i++)
+        if (base_uuid_equal(all[i], wanted))
+            return true;
+    return false;
 }
 
 bool base_uuid_parse(struct base_slice text, struct base_uuid *id)

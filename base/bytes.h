@@ -40,6 +40,11 @@ static inline int base_slice_compare(struct base_slice a, struct base_slice b)
     return c ? c : (a.len > b.len) - (a.len < b.len);
 }
 bool base_slice_equal_nocase(struct base_slice a, struct base_slice b); /* ASCII only */
+/* Returns the bytes before the first `separator`, and removes them and the separator from *rest.
+ * If there is no separator, returns all of *rest and sets it to a slice whose `data` is NULL. */
+struct base_slice base_slice_cut(struct base_slice *rest, char separator);
+/* Returns true if one of the `count` slices in `all` equals `wanted`. */
+bool base_slices_contain(const struct base_slice *all, size_t count, struct base_slice wanted);
 /* For printf("%.*s", BASE_SLICE_ARG(s)). */
 #define BASE_SLICE_ARG(s) (int)(s).len, (const char *)(s).data
 
@@ -87,6 +92,13 @@ static inline void base_buf_reset(struct base_buf *buf)
     buf->len = 0;
     buf->failure = BASE_OK;
 }
+/* Calls base_buf_fini() if the capacity exceeds `cap_max` bytes, so that a reused buffer does not
+ * keep the memory of one unusually large request. */
+static inline void base_buf_free_if_large(struct base_buf *buf, size_t cap_max)
+{
+    if (buf->cap > cap_max)
+        base_buf_fini(buf);
+}
 static inline struct base_slice base_buf_view(const struct base_buf *buf)
 {
     return (struct base_slice){buf->data, buf->len};
@@ -103,6 +115,13 @@ BASE_MUST static inline int base_buf_put(struct base_buf *buf, const void *data,
 BASE_MUST static inline int base_buf_put_slice(struct base_buf *buf, struct base_slice s)
 {
     return base_buf_put(buf, s.data, s.len);
+}
+/* Replaces the contents with a copy of `s`, which must not point into the buffer. On failure, the
+ * buffer is empty. */
+BASE_MUST static inline int base_buf_set(struct base_buf *buf, struct base_slice s)
+{
+    base_buf_reset(buf);
+    return base_buf_put_slice(buf, s);
 }
 BASE_MUST static inline int base_buf_put_str(struct base_buf *buf, const char *text)
 {
@@ -187,6 +206,19 @@ static inline bool base_ascii_valid(struct base_slice text)
         seen |= text.data[i];
     return !(seen & high);
 }
+/* Classes of ASCII characters. Unlike those of <ctype.h>, they do not depend on the locale. */
+static inline bool base_is_blank(uint8_t c)
+{
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+static inline bool base_is_digit(uint8_t c)
+{
+    return c >= '0' && c <= '9';
+}
+static inline bool base_is_letter(uint8_t c)
+{
+    return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+}
 static inline void base_put_be16(uint8_t *p, uint16_t v)
 {
     v = __builtin_bswap16(v);
@@ -220,6 +252,29 @@ static inline uint64_t base_get_be64(const uint8_t *p)
     memcpy(&v, p, 8);
     return __builtin_bswap64(v);
 }
+/* Reads an unsigned big-endian number of 0 to 8 bytes. */
+static inline uint64_t base_get_be(const uint8_t *bytes, size_t len)
+{
+    if (len == 8)
+        return base_get_be64(bytes);
+    if (len >= 4) /* two loads, which overlap */
+        return (uint64_t)base_get_be32(bytes) << 8 * (len - 4) | base_get_be32(bytes + len - 4);
+    uint64_t number = 0;
+    for (size_t i = 0; i < len; i++)
+        number = number << 8 | bytes[i];
+    return number;
+}
+/* Returns the first 8 bytes as a big-endian number, padded with zeros. If the numbers of two slices
+ * differ, they order the slices as base_slice_compare() does. */
+static inline uint64_t base_slice_prefix64(struct base_slice s)
+{
+    if (BASE_LIKELY(s.len >= 8))
+        return base_get_be64(s.data);
+    uint8_t padded[8] = {0};
+    if (s.len)
+        memcpy(padded, s.data, s.len);
+    return base_get_be64(padded);
+}
 
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__,
                "big-endian hosts need byte swaps in base/bytes.h");
@@ -234,6 +289,11 @@ static inline uint8_t *base_put_varint(uint8_t *p, uint64_t v)
     }
     *p++ = (uint8_t)v;
     return p;
+}
+/* Returns the number of bytes that base_put_varint() writes for `v`. */
+static inline size_t base_varint_len(uint64_t v)
+{
+    return v < 0x80 ? 1 : (size_t)(70 - __builtin_clzll(v)) / 7;
 }
 /* Writes a varint length followed by the bytes. Returns the position after them. */
 static inline uint8_t *base_put_bytes(uint8_t *p, struct base_slice s)
@@ -267,6 +327,18 @@ BASE_MUST static inline int base_buf_put_le32(struct base_buf *buf, uint32_t v)
 BASE_MUST static inline int base_buf_put_le64(struct base_buf *buf, uint64_t v)
 {
     return base_buf_put(buf, &v, 8);
+}
+BASE_MUST static inline int base_buf_put_be16(struct base_buf *buf, uint16_t v)
+{
+    return base_buf_put(buf, &(uint16_t){__builtin_bswap16(v)}, sizeof v);
+}
+BASE_MUST static inline int base_buf_put_be32(struct base_buf *buf, uint32_t v)
+{
+    return base_buf_put(buf, &(uint32_t){__builtin_bswap32(v)}, sizeof v);
+}
+BASE_MUST static inline int base_buf_put_be64(struct base_buf *buf, uint64_t v)
+{
+    return base_buf_put(buf, &(uint64_t){__builtin_bswap64(v)}, sizeof v);
 }
 
 /* Appends whose failure the buffer remembers, as sqlite3_str does. Each add writes the same bytes
@@ -366,6 +438,14 @@ BASE_MUST static inline bool base_get_varint(struct base_reader *r, uint64_t *v)
     }
     return base_get_varint_slow(r, v);
 }
+/* Reads a varint that holds the base_zigzag() form of a signed number. */
+BASE_MUST static inline bool base_get_zigzag(struct base_reader *r, int64_t *v)
+{
+    uint64_t encoded;
+    const bool is_valid = base_get_varint(r, &encoded);
+    *v = base_unzigzag(encoded);
+    return is_valid;
+}
 BASE_MUST static inline bool base_get_u8(struct base_reader *r, uint8_t *v)
 {
     if (BASE_UNLIKELY(r->next >= r->end)) {
@@ -404,6 +484,10 @@ BASE_MUST static inline bool base_get_u64le(struct base_reader *r, uint64_t *v)
     *v = base_get_le64(s.data);
     return true;
 }
+BASE_MUST static inline bool base_get_i64le(struct base_reader *r, int64_t *v)
+{
+    return base_get_u64le(r, (uint64_t *)v);
+}
 /* Reads a varint length followed by that many bytes. `*s` borrows from the reader's input. */
 BASE_MUST static inline bool base_get_bytes(struct base_reader *r, struct base_slice *s)
 {
@@ -420,6 +504,31 @@ static inline bool base_uuid_equal(struct base_uuid a, struct base_uuid b)
 {
     return memcmp(a.bytes, b.bytes, 16) == 0;
 }
+/* Returns true if one of the `count` UUIDs in `all` equals `wanted`. */
+bool base_uuids_contain(const struct base_uuid *all, size_t count, struct base_uuid wanted);
+/* Returns a hash for tables in memory. It relies on the UUID's own randomness. */
+static inline uint64_t base_uuid_hash(struct base_uuid id)
+{
+    return base_get_le64(id.bytes) ^ base_get_le64(id.bytes + 8);
+}
+/* Get and set the 60-bit time in the first 8 bytes of a version 1 UUID (RFC 9562), in units of
+ * 100 ns since 1582-10-15. Setting it also sets the version. */
+#define BASE_UUID_UNIX_EPOCH INT64_C(122192928000000000) /* the time of 1970-01-01 */
+static inline uint64_t base_uuid_get_time(const uint8_t *id)
+{
+    return (uint64_t)(base_get_be16(id + 6) & 0x0FFF) << 48 |
+           (uint64_t)base_get_be16(id + 4) << 32 | base_get_be32(id);
+}
+static inline void base_uuid_set_time(uint8_t *id, uint64_t time)
+{
+    base_put_be32(id, (uint32_t)time);
+    base_put_be16(id + 4, (uint16_t)(time >> 32));
+    base_put_be16(id + 6, (uint16_t)((time >> 48 & 0x0FFF) | 0x1000));
+}
+static inline void base_buf_add_uuid(struct base_buf *buf, struct base_uuid id)
+{
+    base_buf_add(buf, id.bytes, sizeof id.bytes);
+}
 /* Reads the 16 bytes of a UUID. */
 BASE_MUST static inline bool base_get_uuid(struct base_reader *r, struct base_uuid *id)
 {
@@ -432,6 +541,12 @@ BASE_MUST static inline bool base_get_uuid(struct base_reader *r, struct base_uu
 }
 /* Writes the 36-character 8-4-4-4-12 form and a NUL to `text`, which must hold 37 bytes. */
 void base_uuid_print(struct base_uuid id, char *text);
+/* Returns the same form by value, for use as an argument of a format string.
+ * `base_uuid_text(id).text` is valid until the end of the full expression. */
+struct base_uuid_text {
+    char text[37];
+};
+struct base_uuid_text base_uuid_text(struct base_uuid id);
 /* Parses the 8-4-4-4-12 form. Returns false if `text` is malformed. */
 bool base_uuid_parse(struct base_slice text, struct base_uuid *id);
 

@@ -98,8 +98,6 @@ struct mark {
 };
 struct lsmi_repair_state {
     atomic_int refs;
-    uint64_t
-        repair_watermark; /* SSTables with `added` <= this existed when the last repair began */
     size_t count;
     struct mark repair_state[]; /* sorted by id */
 };
@@ -136,7 +134,6 @@ void lsmi_repair_state_publish(struct lsm_table *table)
         repair_state = malloc(sizeof *repair_state + count * sizeof *repair_state->repair_state);
     if (repair_state) {
         atomic_init(&repair_state->refs, 1);
-        repair_state->repair_watermark = table->repair_watermark;
         repair_state->count = 0;
         for (size_t i = 0; i < m->sstable_count; i++) {
             const struct lsmi_manifest_sstable *s = &m->sstables[i];

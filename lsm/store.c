@@ -63,9 +63,11 @@ void lsmi_sstable_path(const struct lsm_store *store, uint64_t id, char path[LSM
     snprintf(path, LSMI_PATH_MAX, "%s/sst/%010llu.sst", store->dir, (unsigned long long)id);
 }
 
-struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
-                                           const struct lsm_table_desc *desc,
-                                           char path[LSMI_PATH_MAX])
+/* Allocates an id for a new SSTable of the table and returns the parameters for writing it. The
+ * result points into `desc` and `path`. */
+static struct lsmi_sst_params make_sstable_params(struct lsm_table *table,
+                                                  const struct lsm_table_desc *desc,
+                                                  char path[LSMI_PATH_MAX])
 {
     struct lsm_store *store = table->store;
     pthread_mutex_lock(&store->manifest_lock);
@@ -93,8 +95,10 @@ struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
     };
 }
 
-int lsmi_sstable_open(struct lsm_store *store, uint64_t id, struct lsmi_index_build *index,
-                      struct lsm_sstable **out, struct base_err *err)
+/* Opens a newly written SSTable and attaches the index files of `index` (may be NULL), which then
+ * belong to the SSTable. On failure the SSTable's file is removed. */
+static int open_new_sstable(struct lsm_store *store, uint64_t id, struct lsmi_index_build *index,
+                            struct lsm_sstable **out, struct base_err *err)
 {
     char path[LSMI_PATH_MAX];
     lsmi_sstable_path(store, id, path);
@@ -119,8 +123,8 @@ struct lsmi_output_config lsmi_output_config_init(struct lsm_table *table,
         .table = table,
         .desc = desc,
         .index_memory_max = table->store->options.index_build_size_max,
-        .make_params = lsmi_sstable_params,
-        .open_sstable = lsmi_sstable_open,
+        .make_params = make_sstable_params,
+        .open_sstable = open_new_sstable,
     };
 }
 

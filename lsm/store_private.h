@@ -39,7 +39,6 @@
 #include "model/row/read.h"
 
 struct base_pager;
-struct model_mutation;
 struct lsmi_compaction;
 struct lsmi_dead_cache;
 struct lsmi_load_changes;
@@ -644,16 +643,6 @@ void lsmi_tables_release(struct lsmi_tables tables);
 /* store.c. */
 
 void lsmi_sstable_path(const struct lsm_store *store, uint64_t id, char path[LSMI_PATH_MAX]);
-/* Allocates an id for a new SSTable of the table and returns the parameters for writing it. The
- * result points into `desc` and `path`. */
-struct lsmi_sst_params lsmi_sstable_params(struct lsm_table *table,
-                                           const struct lsm_table_desc *desc,
-                                           char path[LSMI_PATH_MAX]);
-/* Opens a newly written SSTable and attaches the index files of `index` (may be NULL), which then
- * belong to the SSTable. On failure the SSTable's file is removed. */
-BASE_MUST int lsmi_sstable_open(struct lsm_store *store, uint64_t id,
-                                struct lsmi_index_build *index, struct lsm_sstable **out,
-                                struct base_err *err);
 /* Returns the configuration for an output of the table, with the members that the store provides.
  * `desc` must outlive the output. */
 struct lsmi_output_config lsmi_output_config_init(struct lsm_table *table,

@@ -234,14 +234,9 @@ void lsmi_desc_release(struct lsmi_desc *desc)
 
 /* The map of tables. */
 
-static uint64_t hash_id(struct base_uuid id)
-{
-    return base_get_le64(id.bytes) ^ base_get_le64(id.bytes + 8);
-}
-
 struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id)
 {
-    BASE_HASH_FOREACH_MATCH (struct lsm_table, table, &store->tables, hash_id(id), in_store)
+    BASE_HASH_FOREACH_MATCH (struct lsm_table, table, &store->tables, base_uuid_hash(id), in_store)
         if (base_uuid_equal(table->id, id))
             return table;
     return NULL;
@@ -512,7 +507,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
     lsmi_lock_exclusive(store);
     table->number = lsmi_change_begin(store, 1);
     lsmi_change_end(store);
-    base_hash_insert(&store->tables, &table->in_store, hash_id(table->id));
+    base_hash_insert(&store->tables, &table->in_store, base_uuid_hash(table->id));
     lsmi_unlock_exclusive(store);
 
     pthread_mutex_lock(&store->manifest_lock);

@@ -291,13 +291,11 @@ static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_s
         if (!table || !base_uuid_equal(table->id, m.table_id))
             table = lsmi_table_lookup(store, m.table_id);
         if (!table) {
-            char id[37];
-            base_uuid_print(m.table_id, id);
             return base_err_set(
                 err, BASE_E_NOTFOUND,
                 "write: the table with id %s was dropped or replaced; roll back, and "
                 "repeat the writes if a table of its name exists",
-                id);
+                base_uuid_text(m.table_id).text);
         }
 
         const uint64_t truncated =
@@ -368,8 +366,7 @@ static int apply_bucket(struct base_slice group, struct lsmi_group_entry **at,
         struct base_reader in =
             base_reader(base_slice(entry->start, (size_t)(group.data + group.len - entry->start)));
         struct model_mutation m;
-        bool ok = model_mutation_decode(&in, &m);
-        BASE_ASSERT(ok); /* validated by validate_group */
+        model_mutation_decode_valid(&in, &m); /* validated by validate_group */
 
         if (entry == first)
             batch = begin_batch(table, m.pkey);
@@ -544,8 +541,7 @@ static int copy_untruncated(struct base_slice group, const struct group_index *i
     struct base_reader in = base_reader(group);
     for (const struct lsmi_group_entry *e = index->entries; base_reader_left(&in); e++) {
         struct model_mutation m;
-        bool ok = model_mutation_decode(&in, &m);
-        BASE_ASSERT(ok); /* validated by validate_group */
+        model_mutation_decode_valid(&in, &m); /* validated by validate_group */
         if (!model_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
             BASE_TRY(base_buf_put(out, e->start, (size_t)(in.next - e->start)));
     }
@@ -915,8 +911,7 @@ int lsmi_changes_put_effect(struct lsm_table *table, struct base_slice mutation,
     struct base_reader in = base_reader(mutation);
     struct model_mutation m;
     struct lsm_overlay *overlay;
-    const bool is_decoded = model_mutation_decode(&in, &m);
-    BASE_ASSERT(is_decoded); /* the load has just encoded it */
+    model_mutation_decode_valid(&in, &m); /* the load has just encoded it */
     int rc = open_overlay(mutation, &overlay, err);
     if (rc == BASE_OK)
         rc = put_effect(table, overlay, &m, mutation, false, out, err);

@@ -22,7 +22,6 @@
 struct model_filter;
 struct model_index;
 struct model_live_row;
-struct model_keyspace;
 struct model_read;
 struct model_schema;
 struct model_table;

@@ -5,7 +5,6 @@
 #include <sys/types.h>
 
 #include "node/core/core.h"
-#include "node/core/types.h"
 
 /* Like node_open(), but with the daemon's configuration and callback (struct nodei_daemon). */
 BASE_MUST int nodei_open_configured(const struct node_config *config,

@@ -24,7 +24,6 @@
 #include "replication/core/ports.h"
 #include "replication/metadata/client_reports.h"
 
-struct model_keyspace;
 struct model_schema;
 struct model_source;
 struct ring_placement;

@@ -154,12 +154,12 @@ static int get_spans(struct base_reader *in, struct base_arena *arena, struct ri
     struct ring_span *spans = base_arena_alloc(arena, (size_t)(count + 1) * sizeof *spans);
     int rc = spans ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < count && rc == BASE_OK; i++) {
-        uint64_t after, upto;
-        if (!base_get_bytes(in, &s) || !base_get_u64le(in, &after) || !base_get_u64le(in, &upto))
+        int64_t after, upto;
+        if (!base_get_bytes(in, &s) || !base_get_i64le(in, &after) || !base_get_i64le(in, &upto))
             return BASE_E_CORRUPT;
         if (s.len)
             rc = base_arena_copy(arena, s, &name);
-        spans[i] = (struct ring_span){name, (int64_t)after, (int64_t)upto};
+        spans[i] = (struct ring_span){name, after, upto};
     }
 
     c->spans = spans;
@@ -170,7 +170,6 @@ static int get_spans(struct base_reader *in, struct base_arena *arena, struct ri
 static int get_change(struct base_reader *in, struct base_arena *arena, struct ring_change *c)
 {
     uint8_t version, kind;
-    uint64_t repaired = 0;
 
     if (!base_get_u8(in, &version) || version == 0 || !base_get_u8(in, &kind))
         return BASE_E_CORRUPT;
@@ -199,9 +198,8 @@ static int get_change(struct base_reader *in, struct base_arena *arena, struct r
     if (field_mask & HAS_OTHER_HOST && !base_get_uuid(in, &c->other))
         return BASE_E_CORRUPT;
     if (field_mask & HAS_REPAIR &&
-        (!base_get_u64le(in, &repaired) || !base_get_varint(in, &c->since)))
+        (!base_get_i64le(in, &c->repaired_s) || !base_get_varint(in, &c->since)))
         return BASE_E_CORRUPT;
-    c->repaired_s = (int64_t)repaired;
     if (field_mask & HAS_LOST_HOSTS)
         BASE_TRY(ringi_get_recovery(in, arena, c));
     if (field_mask & HAS_SPANS)
@@ -252,24 +250,22 @@ static int check_form(const struct ring_state *state, struct base_err *err)
 static int check_address_free(const struct ring_state *state, struct base_slice address, int member,
                               struct base_err *err)
 {
-    char text[37];
     int other = ring_member_find_address(state, address);
     if (other < 0 || other == member)
         return BASE_OK;
-    base_uuid_print(state->members[other].host_id, text);
     return base_err_set(err, BASE_E_EXISTS, "address %.*s is already used by member %s",
-                        BASE_SLICE_ARG(address), text);
+                        BASE_SLICE_ARG(address),
+                        base_uuid_text(state->members[other].host_id).text);
 }
 
 static int find_member(const struct ring_state *state, struct base_uuid host_id, int *member,
                        struct base_err *err)
 {
-    char text[37];
     *member = ring_member_find(state, host_id);
     if (*member >= 0)
         return BASE_OK;
-    base_uuid_print(host_id, text);
-    return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member", text);
+    return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member",
+                        base_uuid_text(host_id).text);
 }
 
 /* Returns the message version of the change's host. A change without one implies version 1. */
@@ -283,15 +279,13 @@ static uint8_t host_version(const struct ring_change *c)
 static int check_cluster_version(const struct ring_state *state, const struct ring_change *c,
                                  struct base_err *err)
 {
-    char text[37];
     unsigned needed = ring_cluster_version(state);
     if (host_version(c) >= needed)
         return BASE_OK;
-    base_uuid_print(c->host_id, text);
     return base_err_set(
         err, BASE_E_VERSION,
         "host %s supports message version %u, but the cluster uses version %u; upgrade that host",
-        text, host_version(c), needed);
+        base_uuid_text(c->host_id).text, host_version(c), needed);
 }
 
 /* Checks that a NORMAL member other than `member` remains, to serve as a voter. */
@@ -307,15 +301,14 @@ static int check_not_last_member(const struct ring_state *state, int member, str
 static int check_join(const struct ring_state *state, const struct ring_change *c,
                       struct base_err *err)
 {
-    char text[37];
     int other = -1;
 
     if (state->member_count == 0)
         return base_err_set(err, BASE_E_INVALID, "there is no cluster to join");
 
-    base_uuid_print(c->host_id, text);
     if (ring_member_find(state, c->host_id) >= 0)
-        return base_err_set(err, BASE_E_EXISTS, "host %s is already a member", text);
+        return base_err_set(err, BASE_E_EXISTS, "host %s is already a member",
+                            base_uuid_text(c->host_id).text);
     BASE_TRY(check_cluster_version(state, c, err));
 
     if (c->kind == RING_CHANGE_REPLACE)
@@ -358,20 +351,18 @@ static int check_leave(const struct ring_state *state, const struct ring_change 
 static int check_address_change(const struct ring_state *state, const struct ring_change *c,
                                 struct base_err *err)
 {
-    char text[37];
     int member;
     BASE_TRY(find_member(state, c->host_id, &member, err));
     BASE_TRY(check_cluster_version(state, c, err));
     BASE_TRY(check_address_free(state, c->address, member, err));
     const struct ring_member *m = &state->members[member];
-    base_uuid_print(c->host_id, text);
     if (!base_slice_equal(m->dc, c->dc) || !base_slice_equal(m->rack, c->rack))
         return base_err_set(
             err, BASE_E_INVALID,
             "cannot move host %s, which owns data, from data centre %.*s, rack %.*s to data centre "
             "%.*s, rack %.*s; restore the old names, or join as a new node",
-            text, BASE_SLICE_ARG(m->dc), BASE_SLICE_ARG(m->rack), BASE_SLICE_ARG(c->dc),
-            BASE_SLICE_ARG(c->rack));
+            base_uuid_text(c->host_id).text, BASE_SLICE_ARG(m->dc), BASE_SLICE_ARG(m->rack),
+            BASE_SLICE_ARG(c->dc), BASE_SLICE_ARG(c->rack));
     return BASE_OK;
 }
 

@@ -179,6 +179,19 @@ static inline bool ring_set_has(const struct ring_set *set, int member)
             return true;
     return false;
 }
+/* Returns true if every member of `a` is in `b`. */
+static inline bool ring_set_is_subset(const struct ring_set *a, const struct ring_set *b)
+{
+    for (uint16_t i = 0; i < a->count; i++)
+        if (!ring_set_has(b, a->members[i]))
+            return false;
+    return true;
+}
+/* Returns true if both sets have the same members, in any order. */
+static inline bool ring_set_equal(const struct ring_set *a, const struct ring_set *b)
+{
+    return a->count == b->count && ring_set_is_subset(a, b);
+}
 /* A pending range: a token range whose replicas change from `from` to `to`. The two sets are equal
  * while no member is available to take the range over.
  *

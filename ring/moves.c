@@ -49,26 +49,13 @@ const struct ring_moves *ring_find_keyspace_moves(const struct ring_state *state
                                                   struct base_slice keyspace)
 {
     for (size_t i = 0; i < state->moves_count; i++)
-        for (size_t k = 0; k < state->moves[i].keyspace_count; k++)
-            if (base_slice_equal(state->moves[i].keyspaces[k], keyspace))
-                return &state->moves[i];
+        if (base_slices_contain(state->moves[i].keyspaces, state->moves[i].keyspace_count,
+                                keyspace))
+            return &state->moves[i];
     return NULL;
 }
 
 /* Replica sets. */
-
-static bool is_subset(const struct ring_set *a, const struct ring_set *b)
-{
-    for (uint16_t i = 0; i < a->count; i++)
-        if (!ring_set_has(b, a->members[i]))
-            return false;
-    return true;
-}
-
-static bool same_set(const struct ring_set *a, const struct ring_set *b)
-{
-    return a->count == b->count && is_subset(a, b);
-}
 
 static bool same_order(const struct ring_set *a, const struct ring_set *b)
 {
@@ -131,7 +118,7 @@ static bool waits_only_for_excluded(const struct ring_state *state, const struct
         if (!ring_set_has(&move->from, move->to.members[i]) &&
             !ring_set_has(&move->lacking, move->to.members[i]))
             return false;
-    return move->lacking.count && is_subset(&move->from, &move->to);
+    return move->lacking.count && ring_set_is_subset(&move->from, &move->to);
 }
 
 static bool is_group_stable(const struct ring_state *state, const struct ring_moves *group)
@@ -457,7 +444,8 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
     bool is_streamed = move && m->lacking.set.count == 0 && m->to.set.count > 0 &&
                        (move->lacking.count == 0 || kind == RING_CHANGE_READY),
          is_finalized = is_streamed && kind == RING_CHANGE_FINALIZED && move->lacking.count == 0;
-    if (is_streamed && !is_finalized && m->from.set.count && !same_set(&m->from.set, &m->to.set))
+    if (is_streamed && !is_finalized && m->from.set.count &&
+        !ring_set_equal(&m->from.set, &m->to.set))
         /* All data is streamed, but the old replicas must receive writes until FINALIZED. There is
          * no such wait if none of them remain, or if they are the same as the new ones. */
         return true;
@@ -477,11 +465,11 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         return true;
     }
 
-    if (move && same_set(&m->to.set, target) && !m->to.set.lost)
+    if (move && ring_set_equal(&m->to.set, target) && !m->to.set.lost)
         return true;
     find_lacking(m, old, target, move != NULL);
     set_assign(&m->to, target);
-    return !same_set(&m->from.set, target) || (m->from.set.lost && m->lacking.set.count);
+    return !ring_set_equal(&m->from.set, target) || (m->from.set.lost && m->lacking.set.count);
 }
 
 /* Returns true if the move in `m` leads to other replicas than the range had or was moving to
@@ -489,7 +477,7 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
 static bool changes_target(struct move_builder *m, const struct ring_range *old)
 {
     set_assign_mapped(m, &m->previous_to, old->move ? &old->move->to : &old->read);
-    return !same_set(&m->previous_to.set, &m->to.set) &&
+    return !ring_set_equal(&m->previous_to.set, &m->to.set) &&
            ring_cluster_version(m->step->before) >= VERSION_WITH_TARGET_EPOCH;
 }
 
@@ -503,10 +491,12 @@ static bool changes_replica_sets(struct move_builder *m, const struct ring_range
     if (m->old_write_set.set.lost) /* an earlier plan may count the removed member's response */
         return true;
     if (!moves)
-        return !same_set(&m->old_read_set.set, target) || !same_set(&m->old_write_set.set, target);
+        return !ring_set_equal(&m->old_read_set.set, target) ||
+               !ring_set_equal(&m->old_write_set.set, target);
     const struct ring_set *read = m->lacking.set.count ? &m->from.set : &m->to.set;
-    if (!same_set(&m->old_read_set.set, read) || !is_subset(&m->from.set, &m->old_write_set.set) ||
-        !is_subset(&m->to.set, &m->old_write_set.set) || changes_target(m, old))
+    if (!ring_set_equal(&m->old_read_set.set, read) ||
+        !ring_set_is_subset(&m->from.set, &m->old_write_set.set) ||
+        !ring_set_is_subset(&m->to.set, &m->old_write_set.set) || changes_target(m, old))
         return true;
     for (uint16_t i = 0; i < m->old_write_set.set.count; i++)
         if (!ring_set_has(&m->from.set, m->old_write_set.members[i]) &&

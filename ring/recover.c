@@ -52,12 +52,11 @@ int ringi_get_recovery(struct base_reader *in, struct base_arena *arena, struct 
 int ringi_check_recovery(const struct ring_state *state, const struct ring_change *c,
                          struct base_err *err)
 {
-    char text[37];
     for (size_t i = 0; i <= c->host_count; i++) {
         struct base_uuid id = i < c->host_count ? c->hosts[i] : c->host_id;
-        base_uuid_print(id, text);
         if (ring_member_find(state, id) < 0)
-            return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member", text);
+            return base_err_set(err, BASE_E_NOTFOUND, "host %s is not a member",
+                                base_uuid_text(id).text);
     }
     return ring_group(c->since) > ring_group(state->epoch)
                ? BASE_OK

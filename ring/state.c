@@ -469,7 +469,6 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
 static int get_member(struct base_reader *in, struct base_arena *arena, struct ring_member *out)
 {
     uint8_t member_state, flags;
-    uint64_t repaired = 0;
     size_t token_count;
 
     if (!base_get_uuid(in, &out->host_id) || !base_get_u8(in, &member_state) ||
@@ -486,9 +485,8 @@ static int get_member(struct base_reader *in, struct base_arena *arena, struct r
     BASE_TRY(ringi_get_tokens(in, arena, &out->tokens, &token_count));
     out->token_count = (uint32_t)token_count;
 
-    if (!base_get_u64le(in, &repaired) || !base_get_u8(in, &out->version))
+    if (!base_get_i64le(in, &out->repaired_s) || !base_get_u8(in, &out->version))
         return BASE_E_CORRUPT;
-    out->repaired_s = (int64_t)repaired;
     return BASE_OK;
 }
 
@@ -546,12 +544,9 @@ static int get_set(struct base_reader *in, struct ring_state *state, struct ring
 
 static int get_move(struct base_reader *in, struct ring_state *state, struct ring_move *out)
 {
-    uint64_t after, upto;
-    if (!base_get_u64le(in, &after) || !base_get_u64le(in, &upto) ||
+    if (!base_get_i64le(in, &out->after) || !base_get_i64le(in, &out->upto) ||
         !base_get_varint(in, &out->since) || out->since > state->epoch)
         return BASE_E_CORRUPT;
-    out->after = (int64_t)after;
-    out->upto = (int64_t)upto;
     BASE_TRY(get_set(in, state, &out->from));
     BASE_TRY(get_set(in, state, &out->to));
     return get_set(in, state, &out->lacking);

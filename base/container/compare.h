@@ -15,4 +15,10 @@ static inline int base_compare_u64(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static inline int base_compare_i64(const void *a, const void *b)
+{
+    const int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+    return (x > y) - (x < y);
+}
+
 #endif

@@ -19,32 +19,17 @@ struct lexer {
     size_t start, end; /* the current token; start == text.len after the last one */
 };
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
-static bool is_letter(uint8_t c)
-{
-    return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
-}
-
 /* Multi-byte characters belong to words, so that no offset falls inside one. */
 static bool is_word_byte(uint8_t c)
 {
-    return is_letter(c) || is_digit(c) || c == '_' || c >= 0x80;
+    return base_is_letter(c) || base_is_digit(c) || c == '_' || c >= 0x80;
 }
 
 static void next_token(struct lexer *lexer)
 {
     const struct base_slice text = lexer->text;
     size_t at = lexer->end;
-    while (at < text.len && is_blank(text.data[at]))
+    while (at < text.len && base_is_blank(text.data[at]))
         at++;
     lexer->start = at;
     while (at < text.len && is_word_byte(text.data[at]))
@@ -130,8 +115,8 @@ static bool is_hash_at(struct base_slice text, size_t at)
     if (text.len - at < HASH_PREFIX_LEN)
         return false;
     const uint8_t *p = text.data + at;
-    return p[0] == '$' && p[1] == '2' && is_letter(p[2]) && p[3] == '$' && is_digit(p[4]) &&
-           is_digit(p[5]) && p[6] == '$';
+    return p[0] == '$' && p[1] == '2' && base_is_letter(p[2]) && p[3] == '$' &&
+           base_is_digit(p[4]) && base_is_digit(p[5]) && p[6] == '$';
 }
 
 /* Returns the offset of the password in scheme://user:password@host, or the length of `text` if
@@ -142,7 +127,7 @@ static size_t find_url_password(struct base_slice text)
     size_t password = 0;
     for (size_t at = 0; at < text.len; at++) {
         const uint8_t c = text.data[at];
-        if (is_blank(c) || c == '\'') {
+        if (base_is_blank(c) || c == '\'') {
             in_url = false;
             password = 0;
         } else if (c == '@' && password) {

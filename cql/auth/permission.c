@@ -2,7 +2,6 @@
 #include "cql/auth/permission.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "model/schema/schema.h"
 #include "model/type/key.h"
@@ -196,20 +195,9 @@ const char *cql_resource_encode(const struct cql_resource *resource,
     return text;
 }
 
-/* Returns the part of *text before its first slash and leaves the part after it in *text. If there
- * is no slash, returns all of it and sets text->data to NULL. */
-static struct base_slice take_component(struct base_slice *text)
-{
-    const struct base_slice all = *text;
-    const uint8_t *slash = all.len ? memchr(all.data, '/', all.len) : NULL;
-    const size_t len = slash ? (size_t)(slash - all.data) : all.len;
-    *text = slash ? base_slice(slash + 1, all.len - len - 1) : (struct base_slice){0};
-    return base_slice(all.data, len);
-}
-
 bool cql_resource_decode(struct base_slice text, struct cql_resource *out)
 {
-    const struct base_slice root = take_component(&text);
+    const struct base_slice root = base_slice_cut(&text, '/');
     if (base_slice_equal(root, LIT("roles"))) {
         *out = (struct cql_resource){.kind = text.data ? CQL_RESOURCE_ROLE : CQL_RESOURCE_ALL_ROLES,
                                      .name = text};
@@ -223,7 +211,7 @@ bool cql_resource_decode(struct base_slice text, struct cql_resource *out)
     if (!text.data)
         return true;
 
-    out->keyspace = take_component(&text);
+    out->keyspace = base_slice_cut(&text, '/');
     out->kind = !text.data                         ? CQL_RESOURCE_KEYSPACE
                 : base_slice_equal(text, LIT("*")) ? CQL_RESOURCE_ALL_TABLES
                                                    : CQL_RESOURCE_TABLE;

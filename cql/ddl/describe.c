@@ -30,7 +30,7 @@ static void put_type(struct base_buf *out, const struct model_type *type)
 
 static void put_string(struct base_buf *out, struct base_slice s)
 {
-    base_buf_record(out, cqli_put_quoted(s, '\'', out));
+    base_buf_record(out, model_put_in_quotes(out, '\'', s));
 }
 
 static void put_double(struct base_buf *out, double v)

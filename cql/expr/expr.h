@@ -22,7 +22,6 @@ struct model_column;
 struct model_live_row;
 struct model_slices;
 struct model_table;
-struct model_type;
 struct cql_column_spec;
 struct cql_context;
 struct cql_name;

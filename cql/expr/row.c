@@ -333,20 +333,6 @@ static int cell_iterator_next(struct cell_iterator *iter, struct model_cell *cel
     return more < 0 ? -1 : 0;
 }
 
-static int put_be64(struct base_buf *out, int64_t v)
-{
-    uint8_t bytes[8];
-    base_put_be64(bytes, (uint64_t)v);
-    return base_buf_put(out, bytes, sizeof bytes);
-}
-
-static int put_be32(struct base_buf *out, int32_t v)
-{
-    uint8_t bytes[4];
-    base_put_be32(bytes, (uint32_t)v);
-    return base_buf_put(out, bytes, sizeof bytes);
-}
-
 static int32_t remaining_ttl(const struct cqli_row *row, const struct model_cell *cell)
 {
     int64_t left = cell->local_s - row->now_s;
@@ -359,10 +345,11 @@ static int put_writetime_or_ttl(const struct cqli_row *row, const struct model_c
                                 bool element, struct base_buf *out)
 {
     if (ttl && !(cell->flags & MODEL_CELL_EXPIRING))
-        return element ? put_be32(out, -1) : BASE_OK;
+        return element ? base_buf_put_be32(out, UINT32_MAX) : BASE_OK;
     if (element)
-        BASE_TRY(put_be32(out, ttl ? 4 : 8));
-    return ttl ? put_be32(out, remaining_ttl(row, cell)) : put_be64(out, cell->ts);
+        BASE_TRY(base_buf_put_be32(out, ttl ? 4 : 8));
+    return ttl ? base_buf_put_be32(out, (uint32_t)remaining_ttl(row, cell))
+               : base_buf_put_be64(out, (uint64_t)cell->ts);
 }
 
 /* Appends the write times or TTLs of the cells of `iter`, as a list if the column is multi-cell.
@@ -380,14 +367,14 @@ static int put_cell_times(struct cqli_row *row, const struct model_type *type,
         if (fields && (!model_path_get_field(cell.path, &field) || field >= type->param_count))
             return BASE_E_CORRUPT;
         if (list && count == 0) /* room for the number of entries */
-            BASE_TRY(put_be32(out, 0));
+            BASE_TRY(base_buf_put_be32(out, 0));
         for (; count < field; count++) /* null fields also have an entry */
-            BASE_TRY(put_be32(out, -1));
+            BASE_TRY(base_buf_put_be32(out, UINT32_MAX));
         BASE_TRY(put_writetime_or_ttl(row, &cell, ttl, list, out));
     }
 
     for (; fields && count && count < type->param_count; count++)
-        BASE_TRY(put_be32(out, -1));
+        BASE_TRY(base_buf_put_be32(out, UINT32_MAX));
     if (list && count)
         base_put_be32(out->data, count);
     return more < 0 ? BASE_E_CORRUPT : BASE_OK;

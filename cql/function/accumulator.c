@@ -38,8 +38,7 @@ void cqli_accumulator_reset(struct cqli_accumulator *a)
 /* Copies `value` into the accumulator's buffer and makes it the current value. */
 static int retain_value(struct cqli_accumulator *a, struct base_slice value, struct base_err *err)
 {
-    base_buf_reset(&a->value);
-    if (base_buf_put_slice(&a->value, value) != BASE_OK)
+    if (base_buf_set(&a->value, value) != BASE_OK)
         return base_err_no_memory(err, NULL);
     a->has_value = true;
     return BASE_OK;

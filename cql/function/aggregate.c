@@ -107,8 +107,7 @@ void cqli_aggregation_reset(struct cqli_aggregation *a)
 static int retain_first_value(struct node *node, struct cqli_eval *eval)
 {
     BASE_TRY(cqli_expr_eval(node->expr, eval, &node->first));
-    base_buf_reset(&node->storage);
-    if (base_buf_put_slice(&node->storage, node->first.bytes) != BASE_OK)
+    if (base_buf_set(&node->storage, node->first.bytes) != BASE_OK)
         return cqli_eval_no_memory(eval);
     node->first.bytes = base_buf_view(&node->storage);
     return BASE_OK;

@@ -36,9 +36,7 @@ static int run_token(const struct cqli_expr *call, const struct cql_value *args,
     for (uint32_t i = 0; i < call->item_count; i++)
         BASE_TRY(model_key_check_length(args[i].bytes.len, eval->err));
     for (uint32_t i = 0; call->item_count > 1 && i < call->item_count; i++) {
-        uint8_t len[2];
-        base_put_be16(len, (uint16_t)args[i].bytes.len);
-        base_buf_add(&key, len, 2);
+        base_buf_record(&key, base_buf_put_be16(&key, (uint16_t)args[i].bytes.len));
         base_buf_add_slice(&key, args[i].bytes);
         base_buf_add_u8(&key, 0);
     }
@@ -86,7 +84,7 @@ static int infer_to_json(struct cqli_scope *scope, const struct cqli_factory *fa
 {
     (void)to;
     if (!types[0])
-        return cqli_factory_untyped_error(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call);
     *result = model_type_scalar(MODEL_TYPE_TEXT);
     return BASE_OK;
 }

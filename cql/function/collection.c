@@ -101,7 +101,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     (void)to;
 
     if (!types[0])
-        return cqli_factory_untyped_error(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call);
     if (!accepts_type(op, types[0]))
         return base_err_set(
             scope->prepare->err, BASE_E_INVALID,

@@ -252,16 +252,13 @@ static int prepare_factory(struct cqli_scope *scope, const struct cqli_factory *
 }
 
 int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_factory *factory,
-                               const struct cql_term *call, uint32_t i)
+                               const struct cql_term *call)
 {
     char text[CQLI_TERM_TEXT_SIZE];
-    const struct cql_term *arg = call->items;
-    while (i--)
-        arg = arg->next;
     return base_err_set(scope->prepare->err, BASE_E_INVALID,
                         "Cannot infer type of argument %s in call to function system.%s(%s): use "
                         "type casts to disambiguate",
-                        cqli_format_term(arg, text), factory->function.name,
+                        cqli_format_term(call->items, text), factory->function.name,
                         factory->parameter_text);
 }
 

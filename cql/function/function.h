@@ -90,9 +90,9 @@ cqli_function_run_fn cqli_time_convert;
 /* Serializes the UTC day that contains `ms` as a date. Returns false if it is out of range. */
 BASE_MUST bool cqli_time_ms_to_date(int64_t ms, uint8_t out[4]);
 
-/* Reports "Cannot infer type of argument ..." for argument `i`. Returns INVALID. */
+/* Reports "Cannot infer type of argument ..." for the first argument. Returns INVALID. */
 int cqli_factory_untyped_error(struct cqli_scope *scope, const struct cqli_factory *factory,
-                               const struct cql_term *call, uint32_t i);
+                               const struct cql_term *call);
 /* Returns INVALID unless the call of the function `name` has `count` arguments that fit `types`. */
 BASE_MUST int cqli_check_arguments(struct cqli_scope *scope, const char *name,
                                    const struct cql_term *call,

@@ -152,7 +152,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     if (!types[0] && to && run == run_replace)
         types[0] = to->type;
     if (!types[0])
-        return cqli_factory_untyped_error(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call);
 
     *result = run == run_hash ? model_type_scalar(MODEL_TYPE_BLOB) : types[0];
     if (run == run_replace)

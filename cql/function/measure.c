@@ -30,7 +30,7 @@ static int infer_length(struct cqli_scope *scope, const struct cqli_factory *fac
     (void)to;
     *result = model_type_scalar(MODEL_TYPE_INT);
     if (factory->function.op == OCTETS)
-        return types[0] ? BASE_OK : cqli_factory_untyped_error(scope, factory, call, 0);
+        return types[0] ? BASE_OK : cqli_factory_untyped_error(scope, factory, call);
     if (types[0] && !model_type_is_textual(types[0]))
         return base_err_set(scope->prepare->err, BASE_E_INVALID,
                             "Function system.length requires text: use octet_length for the size "

@@ -10,7 +10,6 @@
 
 #define DAY_MS 86400000LL
 #define DAY_NS 86400000000000LL
-#define UUID_EPOCH_100NS 122192928000000000LL /* 1970-01-01 in timeuuid time */
 
 /* Time encodings. */
 
@@ -20,26 +19,13 @@ static int64_t floor_div(int64_t a, int64_t b)
     return q - (a % b < 0);
 }
 
-static uint64_t uuid_time(const uint8_t *id)
-{
-    return (uint64_t)(base_get_be16(id + 6) & 0x0FFF) << 48 |
-           (uint64_t)base_get_be16(id + 4) << 32 | base_get_be32(id);
-}
-
-static void uuid_set_time(uint8_t *id, uint64_t time)
-{
-    base_put_be32(id, (uint32_t)time);
-    base_put_be16(id + 4, (uint16_t)(time >> 32));
-    base_put_be16(id + 6, (uint16_t)((time >> 48 & 0x0FFF) | 0x1000));
-}
-
 int64_t cqli_time_to_ms(const struct model_type *type, struct base_slice value)
 {
     switch (type->kind) {
     case MODEL_TYPE_DATE:
         return ((int64_t)base_get_be32(value.data) - 0x80000000LL) * DAY_MS;
     case MODEL_TYPE_TIMEUUID:
-        return floor_div((int64_t)uuid_time(value.data) - UUID_EPOCH_100NS, 10000);
+        return floor_div((int64_t)base_uuid_get_time(value.data) - BASE_UUID_UNIX_EPOCH, 10000);
     default:
         return (int64_t)base_get_be64(value.data);
     }
@@ -76,7 +62,7 @@ static int run_now(const struct cqli_expr *call, const struct cql_value *args,
     (void)call, (void)args;
     const int64_t now_us =
         cql_date_write(eval->ports, NULL, eval->ports->ops->timestamp(eval->ports));
-    uuid_set_time(id, (uint64_t)(now_us * 10 + UUID_EPOCH_100NS));
+    base_uuid_set_time(id, (uint64_t)(now_us * 10 + BASE_UUID_UNIX_EPOCH));
     eval->ports->ops->random(eval->ports, id + 8, 8);
     id[8] = (uint8_t)((id[8] & 0x3F) | 0x80);
     id[10] |= 0x01; /* set the multicast bit, which no real MAC address has */
@@ -113,10 +99,11 @@ static int run_bound_uuid(const struct cqli_expr *call, const struct cql_value *
     uint8_t id[16];
     const bool max = call->function->op;
     int64_t ms = cqli_time_to_ms(call->items[0]->type, args[0].bytes);
-    if (ms < -UUID_EPOCH_100NS / 10000 || ms > (1LL << 60) / 10000 - UUID_EPOCH_100NS / 10000 - 1)
+    if (ms < -BASE_UUID_UNIX_EPOCH / 10000 ||
+        ms > (1LL << 60) / 10000 - BASE_UUID_UNIX_EPOCH / 10000 - 1)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "timestamp %lld is out of range for type timeuuid", (long long)ms);
-    uuid_set_time(id, (uint64_t)(ms * 10000 + UUID_EPOCH_100NS + (max ? 9999 : 0)));
+    base_uuid_set_time(id, (uint64_t)(ms * 10000 + BASE_UUID_UNIX_EPOCH + (max ? 9999 : 0)));
     memset(id + 8, max ? 0x7F : 0x80, 8);
     return cqli_eval_copy(eval, id, 16, out);
 }

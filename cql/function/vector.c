@@ -101,7 +101,7 @@ static int infer(struct cqli_scope *scope, const struct cqli_factory *factory,
     for (uint32_t i = 0; i < 2; i++, arg = arg->next)
         BASE_TRY(check_vector_argument(scope, factory, arg, i, &types[i]));
     if (!types[0] && !types[1])
-        return cqli_factory_untyped_error(scope, factory, call, 0);
+        return cqli_factory_untyped_error(scope, factory, call);
     types[0] = types[0] ? types[0] : types[1];
     types[1] = types[1] ? types[1] : types[0];
     if (types[0]->dimension != types[1]->dimension)

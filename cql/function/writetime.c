@@ -93,13 +93,11 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
     const bool is_list = call->type->kind == MODEL_TYPE_LIST;
     struct model_elements it;
     struct base_buf buf;
-    uint8_t count[4];
     if (!model_elements_begin(&it, &list_type, list))
         return corrupt_collection(eval);
 
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    base_put_be32(count, cell_range->end - cell_range->first);
-    int rc = is_list ? base_buf_put(&buf, count, 4) : BASE_OK;
+    int rc = is_list ? base_buf_put_be32(&buf, cell_range->end - cell_range->first) : BASE_OK;
 
     for (uint32_t i = 0; rc == BASE_OK && i < cell_range->end; i++) {
         struct base_slice element;

@@ -27,7 +27,6 @@ struct base_arena;
 struct model_column;
 struct model_table;
 
-struct model_type;
 struct cqli_expr;
 
 /* Maximum size of one write request in bytes, which is the native protocol's frame limit. */

@@ -113,12 +113,6 @@ void cqli_mutations_clear(struct cqli_mutations *collector)
 
 /* Encoding. */
 
-static int by_ckey(const void *a, const void *b)
-{
-    return base_slice_compare(((const struct model_mutation_row_part *)a)->ckey,
-                              ((const struct model_mutation_row_part *)b)->ckey);
-}
-
 static int copy_rows_to_array(struct cqli_mutations *collector, struct cqli_row_part *from,
                               size_t count, struct model_mutation_row_part **out)
 {
@@ -146,7 +140,7 @@ static int put_partition(struct cqli_mutations *collector, struct cqli_partition
 
     BASE_TRY(copy_rows_to_array(collector, p->rows, count, &rows));
     if (p->unsorted) {
-        qsort(rows, count, sizeof *rows, by_ckey);
+        qsort(rows, count, sizeof *rows, model_mutation_compare_row_parts);
         BASE_TRY(model_mutation_merge_rows(rows, &count, collector->arena));
     }
     if (p->static_count > 1) {

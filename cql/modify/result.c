@@ -197,11 +197,10 @@ static int put_row(struct result_builder *s, struct base_slice ckey, struct base
 /* Returns true if the static row has a cell in a column for which is_column_fetched() is true. */
 static bool has_statics(const struct result_builder *s)
 {
-    struct model_row row;
+    struct model_cells it;
     struct model_cell cell;
-    if (!s->static_row.len || !model_row_decode(s->static_row, &row))
+    if (!s->static_row.len || !model_cells_open(s->static_row, &it))
         return false;
-    struct model_cells it = model_cells_begin(&row);
     while (model_cells_next(&it, &cell) > 0) {
         const struct model_column *column = model_table_column_by_id(s->table, cell.column);
         if (column && is_column_fetched(s, column))
@@ -277,8 +276,6 @@ static void finish_not_applied(struct cqli_run *run, const struct model_live_row
 }
 
 /* Reading the partition's first row. */
-
-static void first_row_ready(struct cql_read *read);
 
 static enum cql_progress poll_first_row(struct cqli_run *run)
 {

@@ -7,8 +7,6 @@
 #include "cql/auth/requirements.h"
 #include "cql/core/execution.h"
 
-struct model_column;
-
 /* How far a row's timestamps may be ahead of the node's clock, whatever the role. */
 #define CQL_ROWS_AHEAD_MAX_S CQL_WRITE_AHEAD_MAX_S
 #define CQL_ROWS_FAULT_BYTES_MAX (1 << 20)

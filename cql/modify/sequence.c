@@ -38,15 +38,14 @@ static int backdate_cells(struct base_arena *arena, struct base_slice *row)
 {
     struct model_row_builder builder;
     struct base_buf out;
-    struct model_row head;
+    struct model_cells it;
     struct model_cell cell;
     int more = 0;
-    if (!model_row_decode(*row, &head))
+    if (!model_cells_open(*row, &it))
         return BASE_E_CORRUPT;
 
     base_buf_init_in_arena(&out, arena, CQLI_WRITE_LEN_MAX);
     BASE_TRY(model_row_begin(&builder, &out, MODEL_TS_UNKNOWN));
-    struct model_cells it = model_cells_begin(&head);
     while ((more = model_cells_next(&it, &cell)) > 0) {
         cell.ts = MODEL_TS_UNKNOWN;
         if (!(cell.flags & MODEL_CELL_COMPLEX_DELETION))

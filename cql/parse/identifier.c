@@ -2,17 +2,7 @@
 
 #include "cql/cql.h"
 #include "cql/parse/parse.h"
-
-int cqli_put_quoted(struct base_slice s, uint8_t quote, struct base_buf *out)
-{
-    BASE_TRY(base_buf_put_u8(out, quote));
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.data[i] == quote)
-            BASE_TRY(base_buf_put_u8(out, quote));
-        BASE_TRY(base_buf_put_u8(out, s.data[i]));
-    }
-    return base_buf_put_u8(out, quote);
-}
+#include "model/type/type.h"
 
 /* A name is left unquoted only if it matches [a-z][a-z0-9_]* and is not a reserved word. */
 int cql_put_identifier(struct base_slice name, struct base_buf *out)
@@ -28,7 +18,7 @@ int cql_put_identifier(struct base_slice name, struct base_buf *out)
     if (plain && (base_slice_equal(name, BASE_SLICE_LIT("true")) ||
                   base_slice_equal(name, BASE_SLICE_LIT("false"))))
         plain = false;
-    return plain ? base_buf_put_slice(out, name) : cqli_put_quoted(name, '"', out);
+    return plain ? base_buf_put_slice(out, name) : model_put_quoted(out, name);
 }
 
 int cqli_undefined_column_error(struct base_err *err, const struct model_table *table,

@@ -160,9 +160,4 @@ struct cql_name_item *cqli_new_name_item(struct cqli_parse *p, struct base_slice
 /* Returns the text of the type in [start, end) with comments removed. */
 struct base_slice cqli_type_text(struct cqli_parse *p, const uint8_t *start, const uint8_t *end);
 
-/* Quoting. */
-
-/* Appends `s` enclosed in `quote` characters, doubling each `quote` within it. */
-BASE_MUST int cqli_put_quoted(struct base_slice s, uint8_t quote, struct base_buf *out);
-
 #endif

@@ -22,11 +22,9 @@ int cqli_select_position_set(struct cqli_select_position *position, struct base_
                              struct base_slice ckey)
 {
     if (!base_slice_equal(base_buf_view(&position->pkey), pkey)) {
-        base_buf_reset(&position->pkey);
-        BASE_TRY(base_buf_put_slice(&position->pkey, pkey));
+        BASE_TRY(base_buf_set(&position->pkey, pkey));
     }
-    base_buf_reset(&position->ckey);
-    return base_buf_put_slice(&position->ckey, ckey);
+    return base_buf_set(&position->ckey, ckey);
 }
 
 /* Evaluates LIMIT or PER PARTITION LIMIT. An absent or unset limit becomes UINT64_MAX. */

@@ -218,8 +218,7 @@ static int make_group_key(struct cqli_output *o, struct base_buf *key)
     const struct model_table *table = select->table;
     struct base_reader in = base_reader(o->row.live.ckey);
 
-    base_buf_reset(key);
-    BASE_TRY(base_buf_put_slice(key, o->row.live.pkey));
+    BASE_TRY(base_buf_set(key, o->row.live.pkey));
 
     size_t at = key->len; /* values are decoded after this offset and then discarded */
     for (size_t i = 0; o->row.live.ckey.len && i < select->group_clustering; i++) {

@@ -20,10 +20,6 @@
 #include "model/columnar/vectors.h"
 #include "model/row/ranking.h"
 
-struct model_column;
-struct model_index;
-struct model_table;
-
 struct cqli_aggregation;
 struct cqli_expr;
 struct cqli_select_run;

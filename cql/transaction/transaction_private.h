@@ -11,9 +11,6 @@
 #include "base/arena.h"
 #include "cql/core/execution.h"
 #include "cql/expr/expr.h"
-#include "model/row/read.h"
-
-struct model_type;
 
 /* Prepared statements. */
 

@@ -581,9 +581,7 @@ static int compress_body(struct cql_wire_out *out, size_t body_at)
     struct base_slice body = base_slice(out->bytes.data + body_at, out->bytes.len - body_at);
     base_buf_reset(&out->scratch);
     if (out->compression == CQL_WIRE_LZ4) {
-        uint8_t len[4];
-        base_put_be32(len, (uint32_t)body.len);
-        BASE_TRY(base_buf_put(&out->scratch, len, sizeof len));
+        BASE_TRY(base_buf_put_be32(&out->scratch, (uint32_t)body.len));
         BASE_TRY(base_compress(BASE_COMPRESS_LZ4, 0, body, &out->scratch));
     } else {
         BASE_TRY(base_compress(BASE_COMPRESS_SNAPPY, 0, body, &out->scratch));
@@ -645,8 +643,7 @@ static int spill(struct cql_wire_out *out)
         base_slice(out->bytes.data + out->message_at, out->bytes.len - out->message_at);
 
     /* Set the message aside, so that the segment can be closed without it. */
-    base_buf_reset(&out->spill);
-    BASE_TRY(base_buf_put_slice(&out->spill, message));
+    BASE_TRY(base_buf_set(&out->spill, message));
 
     cql_wire_abandon(out);
     if (out->segment_at != NONE)

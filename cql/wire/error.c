@@ -203,7 +203,7 @@ static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
         break;
 
     case CQL_ERROR_UNPREPARED:
-        cql_wire_add_short_bytes(buf, error->id);
+        cql_wire_add_string(buf, error->id);
         break;
     default: /* the other errors have only a message */
         break;
@@ -321,7 +321,7 @@ static bool get_details(struct base_reader *r, struct base_arena *arena, uint8_t
         return true;
 
     case CQL_ERROR_UNPREPARED:
-        return cql_wire_get_short_bytes(r, &out->id);
+        return cql_wire_get_string(r, &out->id);
     default:
         return true;
     }

@@ -100,9 +100,9 @@ int cql_put_prepare(struct base_buf *buf, uint8_t version,
 
 int cql_put_execute(struct base_buf *buf, uint8_t version, const struct cql_execute *execute)
 {
-    cql_wire_add_short_bytes(buf, execute->id);
+    cql_wire_add_string(buf, execute->id);
     if (version >= 5)
-        cql_wire_add_short_bytes(buf, execute->result_metadata_id);
+        cql_wire_add_string(buf, execute->result_metadata_id);
     put_options(buf, version, &execute->options, UINT32_MAX);
     return base_buf_end(buf);
 }
@@ -117,7 +117,7 @@ int cql_put_batch(struct base_buf *buf, uint8_t version, const struct cql_batch_
         if (s->text.data)
             cql_wire_add_long_string(buf, s->text);
         else
-            cql_wire_add_short_bytes(buf, s->id);
+            cql_wire_add_string(buf, s->id);
         put_values(buf, s->values, NULL, s->value_count);
     }
     put_options(buf, version, &batch->options, BATCH_FLAGS);
@@ -235,8 +235,8 @@ int cql_get_execute(struct base_arena *arena, uint8_t version, struct base_slice
 {
     struct base_reader r = base_reader(body);
     memset(out, 0, sizeof *out);
-    if (!cql_wire_get_short_bytes(&r, &out->id) ||
-        (version >= 5 && !cql_wire_get_short_bytes(&r, &out->result_metadata_id)))
+    if (!cql_wire_get_string(&r, &out->id) ||
+        (version >= 5 && !cql_wire_get_string(&r, &out->result_metadata_id)))
         return malformed_error(err, "An EXECUTE");
     return get_options(&r, arena, version, UINT32_MAX, &out->options, err);
 }
@@ -253,8 +253,7 @@ static int get_statement(struct base_reader *r, struct base_arena *arena, uint8_
         return base_err_set(err, BASE_E_INVALID,
                             "Invalid query kind in BATCH messages. Must be 0 or 1 but got %u",
                             kind);
-    if (kind == 0 ? !cql_wire_get_long_string(r, &out->text)
-                  : !cql_wire_get_short_bytes(r, &out->id))
+    if (kind == 0 ? !cql_wire_get_long_string(r, &out->text) : !cql_wire_get_string(r, &out->id))
         return malformed_error(err, "A BATCH");
     int rc = get_values(r, arena, version, false, &values, err);
     out->values = values.values;

@@ -59,7 +59,7 @@ static void put_rows(struct base_buf *buf, uint8_t version, const struct cql_res
     if (result->has_more)
         base_buf_record(buf, cql_wire_put_bytes(buf, &paging_state));
     if (options->new_metadata_id.data)
-        cql_wire_add_short_bytes(buf, options->new_metadata_id);
+        cql_wire_add_string(buf, options->new_metadata_id);
     if (!skip)
         put_columns(buf, version, result->columns, result->column_count, global);
     cql_wire_add_int(buf, (int32_t)result->row_count);
@@ -109,9 +109,9 @@ int cql_put_prepared(struct base_buf *buf, uint8_t version, const struct cql_pre
          result_global = is_single_table(info->columns, info->column_count);
 
     cql_wire_add_int(buf, CQL_RESULT_PREPARED);
-    cql_wire_add_short_bytes(buf, info->id);
+    cql_wire_add_string(buf, info->id);
     if (version >= 5)
-        cql_wire_add_short_bytes(buf, info->result_metadata_id);
+        cql_wire_add_string(buf, info->result_metadata_id);
 
     /* The metadata of the bind markers precedes that of the result. */
     cql_wire_add_int(buf, global ? GLOBAL_TABLE : 0);
@@ -189,7 +189,7 @@ static int get_metadata(struct base_reader *r, struct base_arena *arena,
     out->column_count = (size_t)count;
     if (out->has_more && !cql_wire_get_bytes(r, &out->paging_state, &is_null))
         return malformed_error(err);
-    if ((flags & METADATA_CHANGED) && !cql_wire_get_short_bytes(r, &out->new_metadata_id))
+    if ((flags & METADATA_CHANGED) && !cql_wire_get_string(r, &out->new_metadata_id))
         return malformed_error(err);
     return out->no_metadata ? BASE_OK
                             : get_columns(r, arena, flags, out->column_count, &out->columns, err);
@@ -246,8 +246,8 @@ static int get_prepared(struct base_reader *r, struct base_arena *arena, uint8_t
 {
     struct cql_prepared_info *out = &result->prepared;
     int32_t flags, count;
-    if (!cql_wire_get_short_bytes(r, &out->id) ||
-        (version >= 5 && !cql_wire_get_short_bytes(r, &out->result_metadata_id)))
+    if (!cql_wire_get_string(r, &out->id) ||
+        (version >= 5 && !cql_wire_get_string(r, &out->result_metadata_id)))
         return malformed_error(err);
     if (!cql_wire_get_int(r, &flags) || !cql_wire_get_int(r, &count) || count < 0)
         return malformed_error(err);

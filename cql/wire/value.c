@@ -39,11 +39,6 @@ int cql_wire_put_bytes(struct base_buf *buf, const struct base_slice *s)
     return base_buf_end(buf);
 }
 
-void cql_wire_add_short_bytes(struct base_buf *buf, struct base_slice s)
-{
-    cql_wire_add_string(buf, s);
-}
-
 void cql_wire_add_value(struct base_buf *buf, const struct cql_value *value)
 {
     if (value->state == CQL_VALUE_SET)
@@ -131,11 +126,6 @@ bool cql_wire_get_string(struct base_reader *r, struct base_slice *out)
     uint16_t len;
     *out = (struct base_slice){0};
     return cql_wire_get_short(r, &len) && base_get_raw(r, len, out);
-}
-
-bool cql_wire_get_short_bytes(struct base_reader *r, struct base_slice *out)
-{
-    return cql_wire_get_string(r, out);
 }
 
 bool cql_wire_get_long_string(struct base_reader *r, struct base_slice *out)
@@ -313,11 +303,8 @@ int cql_get_prefix(struct cql_message *message, struct base_arena *arena, struct
     *out = (struct cql_prefix){0};
 
     if (message->is_response && (message->flags & CQL_FLAG_TRACING)) {
-        struct base_slice id;
-        ok = base_get_raw(&r, sizeof out->tracing_id.bytes, &id);
+        ok = base_get_uuid(&r, &out->tracing_id);
         out->has_tracing_id = ok;
-        if (ok)
-            memcpy(out->tracing_id.bytes, id.data, id.len);
     }
 
     if (ok && message->is_response && (message->flags & CQL_FLAG_WARNING)) {

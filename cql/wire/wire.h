@@ -174,30 +174,24 @@ uint32_t cql_wire_crc32(const uint8_t *data, size_t len);
 
 static inline void cql_wire_add_short(struct base_buf *buf, uint16_t v)
 {
-    uint8_t b[2];
-    base_put_be16(b, v);
-    base_buf_add(buf, b, sizeof b);
+    base_buf_record(buf, base_buf_put_be16(buf, v));
 }
 static inline void cql_wire_add_int(struct base_buf *buf, int32_t v)
 {
-    uint8_t b[4];
-    base_put_be32(b, (uint32_t)v);
-    base_buf_add(buf, b, sizeof b);
+    base_buf_record(buf, base_buf_put_be32(buf, (uint32_t)v));
 }
 static inline void cql_wire_add_long(struct base_buf *buf, int64_t v)
 {
-    uint8_t b[8];
-    base_put_be64(b, (uint64_t)v);
-    base_buf_add(buf, b, sizeof b);
+    base_buf_record(buf, base_buf_put_be64(buf, (uint64_t)v));
 }
 /* Appends a count as a [short]. Fails with LIMIT if it exceeds 65535. */
 void cql_wire_add_count(struct base_buf *buf, size_t count);
 /* Appends a [string]. Fails with LIMIT if it is longer than 65535 bytes. */
+/* Appends a [string] or [short bytes], which have the same encoding. */
 void cql_wire_add_string(struct base_buf *buf, struct base_slice s);
 void cql_wire_add_long_string(struct base_buf *buf, struct base_slice s);
 /* Appends [bytes], or a null value if `s` is NULL. */
 BASE_MUST int cql_wire_put_bytes(struct base_buf *buf, const struct base_slice *s);
-void cql_wire_add_short_bytes(struct base_buf *buf, struct base_slice s);
 void cql_wire_add_value(struct base_buf *buf, const struct cql_value *value);
 BASE_MUST int cql_wire_put_string_list(struct base_buf *buf, const struct base_slice *items,
                                        size_t count);
@@ -214,10 +208,10 @@ BASE_MUST int cql_wire_put_type(struct base_buf *buf, uint8_t version,
 BASE_MUST bool cql_wire_get_short(struct base_reader *r, uint16_t *out);
 BASE_MUST bool cql_wire_get_int(struct base_reader *r, int32_t *out);
 BASE_MUST bool cql_wire_get_long(struct base_reader *r, int64_t *out);
+/* Decodes a [string] or [short bytes]. It does not check that the bytes are UTF-8. */
 BASE_MUST bool cql_wire_get_string(struct base_reader *r, struct base_slice *out);
 BASE_MUST bool cql_wire_get_long_string(struct base_reader *r, struct base_slice *out);
 BASE_MUST bool cql_wire_get_bytes(struct base_reader *r, struct base_slice *out, bool *is_null);
-BASE_MUST bool cql_wire_get_short_bytes(struct base_reader *r, struct base_slice *out);
 BASE_MUST bool cql_wire_get_value(struct base_reader *r, uint8_t version, struct cql_value *out);
 /* Decodes a [string list]. The array is allocated in `arena`. */
 BASE_MUST bool cql_wire_get_string_list(struct base_reader *r, struct base_arena *arena,

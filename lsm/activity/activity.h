@@ -7,7 +7,6 @@
 #include <stdatomic.h>
 
 #include "base/container/meter.h"
-#include "base/err.h"
 
 /* Latencies (latencies.c). */
 

@@ -63,10 +63,8 @@ void lsm_sampler_end(struct lsm_sampler *sampler, struct lsm_sample *sample)
 
 static bool includes_table(const struct lsm_sample *sample, struct base_uuid table_id)
 {
-    for (size_t i = 0; i < sample->table_count; i++)
-        if (base_uuid_equal(sample->tables[i], table_id))
-            return true;
-    return sample->table_count == 0;
+    return sample->table_count == 0 ||
+           base_uuids_contain(sample->tables, sample->table_count, table_id);
 }
 
 static void count_access(struct lsm_sample *sample, enum lsm_access kind, struct base_uuid table_id,

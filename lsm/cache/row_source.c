@@ -262,8 +262,7 @@ static struct lsmi_row_entry *build_entry(const struct lsmi_row_source *s,
 
 static void reset_scratch(struct base_buf *buf)
 {
-    if (buf->cap > SCRATCH_KEPT_MAX)
-        base_buf_fini(buf);
+    base_buf_free_if_large(buf, SCRATCH_KEPT_MAX);
     base_buf_reset(buf);
 }
 
@@ -323,8 +322,7 @@ static int make_bound_marker(struct lsmi_row_source *s, bool is_lower, struct mo
 {
     const struct base_slice bound = is_lower ? get_current_slice(s)->lo : get_current_slice(s)->hi;
     BASE_ASSERT(bound.len > 0); /* a fill fails if a range tombstone is not terminated */
-    base_buf_reset(&s->bound);
-    if (base_buf_put_slice(&s->bound, bound) != BASE_OK)
+    if (base_buf_set(&s->bound, bound) != BASE_OK)
         return base_err_no_memory(err, "read");
     uint8_t *position = &s->bound.data[bound.len - 1];
     if (*position == MODEL_KEY_AT)

@@ -82,12 +82,10 @@ void lsmi_saved_keys_add_blocks(struct base_buf *keys, struct lsmi_cache *cache,
 
 bool lsmi_saved_keys_next(struct base_reader *in, enum lsm_cache which, struct lsmi_saved_key *key)
 {
-    struct base_slice id;
     uint64_t frame_len, level;
     *key = (struct lsmi_saved_key){0};
-    if (!base_get_raw(in, sizeof key->table_id.bytes, &id))
+    if (!base_get_uuid(in, &key->table_id))
         return false;
-    memcpy(key->table_id.bytes, id.data, id.len);
     if (which == LSM_CACHE_ROW)
         return base_get_bytes(in, &key->pkey) && key->pkey.len >= TOKEN_LEN &&
                key->pkey.len <= MODEL_PKEY_LEN_MAX;

@@ -78,7 +78,7 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
     BASE_TRY(cat->ops->get(cat, key_identity, &value, err));
 
     struct base_reader in = base_reader(base_buf_view(&value));
-    struct base_slice host, name;
+    struct base_slice name;
     uint8_t version;
     struct cat_identity id = {0};
     if (base_get_u8(&in, &version) && version > IDENTITY_VERSION)
@@ -86,12 +86,11 @@ int cat_identity_get(struct cat_catalog *cat, struct cat_identity *out, struct b
                             "catalog: key identity: unsupported format version %u (supported: %d)",
                             (unsigned)version, IDENTITY_VERSION);
 
-    if (!base_get_raw(&in, sizeof id.host_id.bytes, &host) ||
-        !base_get_u32le(&in, &id.generation) || !base_get_u32le(&in, &id.format_version) ||
-        !base_get_bytes(&in, &name) || name.len >= sizeof id.cluster_name || base_reader_left(&in))
+    if (!base_get_uuid(&in, &id.host_id) || !base_get_u32le(&in, &id.generation) ||
+        !base_get_u32le(&in, &id.format_version) || !base_get_bytes(&in, &name) ||
+        name.len >= sizeof id.cluster_name || base_reader_left(&in))
         return report_corrupt(key_identity, err);
 
-    memcpy(id.host_id.bytes, host.data, sizeof id.host_id.bytes);
     memcpy(id.cluster_name, name.data, name.len);
     *out = id;
     return BASE_OK;

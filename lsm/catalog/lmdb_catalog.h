@@ -6,7 +6,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct cat_catalog;
 
 /* Verifies the checksum at the start of a stored value and sets *value to the bytes after it.

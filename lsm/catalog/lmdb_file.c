@@ -185,8 +185,7 @@ static int visit_pair(struct walk *w, struct base_slice key, struct base_slice s
         describe_mismatch(key, what, sizeof what);
         return report_corruption(w, offset, what);
     }
-    base_buf_reset(&w->last);
-    int rc = base_buf_put_slice(&w->last, key);
+    int rc = base_buf_set(&w->last, key);
     w->last_was_visited = true;
     return rc == BASE_OK ? w->visitor->pair(w->visitor->ctx, key, value) : rc;
 }

@@ -2,6 +2,7 @@
 #include "lsm/cdc/effect.h"
 
 #include "base/arena.h"
+#include "base/timestamp/timestamp.h"
 #include "model/row/merge.h"
 
 /* By how much the effect of a mutation with given timestamps may exceed it (effect.h). */
@@ -9,19 +10,12 @@ enum { SURVIVOR_BYTES_MAX = 8 << 20 };
 
 /* The newest timestamps. */
 
-static void raise_bound(_Atomic int64_t *bound, int64_t ts)
-{
-    int64_t old = atomic_load(bound);
-    while (old < ts && !atomic_compare_exchange_weak(bound, &old, ts))
-        ;
-}
-
 bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_t newest_us)
 {
     bool is_late = false;
     for (size_t i = 0; i < BASE_COUNT(bounds->newest_us); i++) {
         is_late |= oldest_us <= atomic_load(&bounds->newest_us[i]);
-        raise_bound(&bounds->newest_us[i], newest_us);
+        base_timestamp_raise(&bounds->newest_us[i], newest_us);
     }
     return is_late;
 }
@@ -29,11 +23,10 @@ bool lsmi_bounds_add_range(struct lsmi_bounds *bounds, int64_t oldest_us, int64_
 /* Returns whether the row has a counter, which loses to a deleted cell of any age. */
 static bool has_counter(struct base_slice encoded)
 {
-    struct model_row row;
+    struct model_cells cells;
     struct model_cell cell;
-    if (!encoded.len || !model_row_decode(encoded, &row))
+    if (!encoded.len || !model_cells_open(encoded, &cells))
         return false;
-    struct model_cells cells = model_cells_begin(&row);
     while (model_cells_next(&cells, &cell) > 0)
         if (!(cell.flags & MODEL_CELL_DEAD))
             return cell.flags & MODEL_CELL_COUNTER;
@@ -50,7 +43,7 @@ bool lsmi_bounds_add_mutation(struct lsmi_bounds *bounds, struct model_mutation 
     bool is_late = oldest <= atomic_load(bound) || has_counter(m.static_row);
     while (!is_late && m.row_count-- && model_mutation_next_row(&m.rows, &ckey, &row))
         is_late = has_counter(row);
-    raise_bound(bound, newest);
+    base_timestamp_raise(bound, newest);
     return is_late;
 }
 

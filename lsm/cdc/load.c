@@ -171,8 +171,7 @@ static bool add_range(struct lsmi_load_changes *load, struct base_slice bound)
             return false;
         load->range_count++;
     }
-    base_buf_reset(&load->range_start);
-    return base_buf_put_slice(&load->range_start, bound) == BASE_OK;
+    return base_buf_set(&load->range_start, bound) == BASE_OK;
 }
 
 /* Adds the open range tombstone up to and including a row, so that no later change deletes it. */

@@ -45,11 +45,9 @@ static bool parse_name(const char *name, struct segment_name *out)
 void lsmi_change_log_get_path(const struct lsmi_change_log *log, const char *name,
                               char path[LSMI_CHANGE_PATH_MAX])
 {
-    char table_id[UUID_LEN + 1], id[UUID_LEN + 1];
-    base_uuid_print(log->table_id, table_id);
-    base_uuid_print(log->id, id);
-    snprintf(path, LSMI_CHANGE_PATH_MAX, "%s/%s.%s%s%.255s", log->config->root, table_id, id,
-             name ? "/" : "", name ? name : "");
+    snprintf(path, LSMI_CHANGE_PATH_MAX, "%s/%s.%s%s%.255s", log->config->root,
+             base_uuid_text(log->table_id).text, base_uuid_text(log->id).text, name ? "/" : "",
+             name ? name : "");
 }
 
 static void get_named_path(const struct lsmi_change_log *log, struct segment_name n,

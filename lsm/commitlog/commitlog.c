@@ -402,8 +402,8 @@ static int append_record(struct lsmi_log *log, struct base_slice payload, uint32
             atomic_store_explicit(&log->want_spare, true, memory_order_relaxed);
     }
 
-    if (log->buf.cap > BUF_KEEP_MAX) /* release the memory of an unusually large group */
-        base_buf_fini(&log->buf);
+    /* Release the memory of an unusually large group. */
+    base_buf_free_if_large(&log->buf, BUF_KEEP_MAX);
     return rc;
 }
 

@@ -232,8 +232,7 @@ void lsmi_compaction_close(struct lsmi_compaction *c)
 {
     if (!c)
         return;
-    if (c->merge)
-        c->merge->ops->close(c->merge); /* closes the sources */
+    model_source_close(c->merge); /* closes the sources */
     lsmi_chains_free(c->chains);
     lsmi_sst_writer_abort(c->writer);
     lsmi_shadow_filter_free(c->filter);

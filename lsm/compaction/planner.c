@@ -2,6 +2,8 @@
  * (planner.h). */
 #include "lsm/compaction/planner.h"
 
+#include "base/container/compare.h"
+
 #include <stdlib.h>
 
 /* With fewer partitions, an SSTable's first and last token do not show which part of the ring it
@@ -159,11 +161,6 @@ static int compare_first_tokens(const void *a, const void *b)
                : compare_sizes(a, b);
 }
 
-static int compare_tokens(const void *a, const void *b)
-{
-    return COMPARE(*(const int64_t *)a, *(const int64_t *)b);
-}
-
 void lsmi_sort_by_size(struct lsmi_candidate *files, size_t count)
 {
     qsort(files, count, sizeof *files, compare_sizes);
@@ -226,7 +223,7 @@ size_t lsmi_find_deepest_overlap(const struct lsmi_plan *plan, const struct lsmi
     int64_t *ends = plan->scratch;
     for (size_t i = 0; i < count; i++)
         ends[i] = files[i].info->token_max;
-    qsort(ends, count, sizeof *ends, compare_tokens);
+    qsort(ends, count, sizeof *ends, base_compare_i64);
     size_t deepest = 0;
     *token = 0;
     for (size_t i = 0, ended = 0; i < count; i++) {

@@ -67,13 +67,6 @@ void lsmi_shadow_filter_free(struct lsmi_shadow_filter *f)
 
 /* Rows. */
 
-static bool is_view_row(const struct model_row *row)
-{
-    struct model_cells cells = model_cells_begin(row);
-    struct model_cell first;
-    return model_cells_next(&cells, &first) > 0 && first.column == MODEL_COLUMN_VIEW_LIVENESS;
-}
-
 /* A cursor over the cells of the other SSTables' version of a row. */
 struct rival {
     struct model_cells cells;
@@ -144,7 +137,8 @@ static int filter_row(struct lsmi_shadow_filter *f, struct base_slice other_vers
         (!model_row_decode(*row, &own) || !model_row_decode(other_version, &other)))
         rc = BASE_E_CORRUPT;
 
-    if (rc == BASE_OK && other_version.len && !is_view_row(&own) && !is_view_row(&other)) {
+    if (rc == BASE_OK && other_version.len && !model_row_has_view_liveness(&own) &&
+        !model_row_has_view_liveness(&other)) {
         covering = model_deletion_max(covering, other.deletion);
         if (f->granularity == MODEL_OVERLAPPING_CELL) {
             base_buf_reset(&f->undeleted);
@@ -189,8 +183,7 @@ int lsmi_shadow_filter_partition(struct lsmi_shadow_filter *f, struct model_part
 
     lsmi_sst_merge_reset(&f->rivals);
     f->has_rivals = false;
-    base_buf_reset(&f->pkey);
-    if (base_buf_put_slice(&f->pkey, partition->pkey) != BASE_OK)
+    if (base_buf_set(&f->pkey, partition->pkey) != BASE_OK)
         return base_err_no_memory(err, "remove shadowed data");
     f->cmd.pkey = base_buf_view(&f->pkey);
 

@@ -8,8 +8,7 @@ const struct base_slice lsmi_position_last = {(const uint8_t *)"\xff", 1};
 
 bool lsmi_position_set(struct base_buf *out, struct base_slice key, uint8_t side)
 {
-    base_buf_reset(out);
-    if (base_buf_put_slice(out, key) != BASE_OK)
+    if (base_buf_set(out, key) != BASE_OK)
         return false;
     if (out->data[out->len - 1] == MODEL_KEY_AT)
         out->data[out->len - 1] = side;

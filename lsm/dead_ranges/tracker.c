@@ -43,8 +43,7 @@ void lsmi_dead_tracker_end(struct lsmi_dead_tracker *t)
         return;
     t->threshold = UINT64_MAX;
     lsmi_dead_watch_close(&t->watch);
-    if (t->keys.cap > KEEP_BYTES_MAX)
-        base_buf_fini(&t->keys);
+    base_buf_free_if_large(&t->keys, KEEP_BYTES_MAX);
 }
 
 /* Returns the slice with infinite positions in place of its empty bounds. */

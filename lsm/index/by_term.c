@@ -418,8 +418,7 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
 
         /* Skip a key that another input has already supplied. */
         bool is_duplicate = base_slice_equal(least->row_key, base_buf_view(&c->last));
-        base_buf_reset(&c->last);
-        if (base_buf_put_slice(&c->last, least->row_key) != BASE_OK)
+        if (base_buf_set(&c->last, least->row_key) != BASE_OK)
             return base_err_no_memory(err, "read by index");
         BASE_TRY(input_next(c, least, err));
         if (is_duplicate)

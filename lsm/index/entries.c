@@ -166,8 +166,7 @@ int lsmi_entries_next(struct lsmi_entries *e, struct base_slice *key, struct bas
         if (in->key.len && (base_slice_compare(in->key, first) < 0) != e->descending)
             *key = first = in->key;
     }
-    base_buf_reset(&e->last);
-    return base_buf_put_slice(&e->last, *key);
+    return base_buf_set(&e->last, *key);
 }
 
 void lsmi_entries_close(struct lsmi_entries *e)

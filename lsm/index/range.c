@@ -76,8 +76,7 @@ static int shrink_batch(struct lsmi_range_reader *r)
 
     if (rc == BASE_OK && kept < r->count) {
         r->is_partial = true;
-        base_buf_reset(&r->limit);
-        rc = base_buf_put_slice(&r->limit, get_key(r, &r->entries[kept]));
+        rc = base_buf_set(&r->limit, get_key(r, &r->entries[kept]));
     }
 
     base_buf_fini(&r->bytes);

@@ -44,8 +44,7 @@ static int match_term(void *ctx, size_t index, struct base_slice term)
 static int emit_row_key(struct lsmi_index_scan *s, struct base_slice ckey,
                         struct base_slice *row_key)
 {
-    base_buf_reset(&s->row_key);
-    int rc = base_buf_put_slice(&s->row_key, base_buf_view(&s->pkey));
+    int rc = base_buf_set(&s->row_key, base_buf_view(&s->pkey));
     if (rc == BASE_OK)
         rc = ckey.len ? base_buf_put_slice(&s->row_key, ckey)
                       : base_buf_put_u8(&s->row_key, MODEL_KEY_AT);
@@ -70,8 +69,7 @@ static int match_partition(struct lsmi_index_scan *s, const struct model_partiti
 {
     s->in_partition = true;
     s->needs_key_terms = model_indexer_has_key_terms(s->config.indexer);
-    base_buf_reset(&s->pkey);
-    BASE_TRY(base_buf_put_slice(&s->pkey, p->pkey));
+    BASE_TRY(base_buf_set(&s->pkey, p->pkey));
     if (!p->static_row.len)
         return BASE_OK;
     BASE_TRY(match_partition_key(s));

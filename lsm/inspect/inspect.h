@@ -10,7 +10,6 @@
 #include "lsm/core/record.h"
 #include "lsm/core/visitors.h"
 #include "lsm/sstable/sstable.h"
-#include "model/type/key_range.h"
 
 /* Identifies a file by its magic numbers. `head` is its first 8 bytes and `tail` its last 8. */
 enum lsm_file_kind lsm_file_kind(struct base_slice head, struct base_slice tail);

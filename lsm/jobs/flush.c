@@ -215,8 +215,7 @@ static void flush_reset(struct lsmi_table_job *job)
 {
     struct lsm_table *table = job->table;
     struct lsmi_flush *f = &table->flush;
-    if (f->merge)
-        f->merge->ops->close(f->merge);
+    model_source_close(f->merge);
     f->merge = NULL;
     if (f->source)
         lsmi_mt_source_fini(f->source);

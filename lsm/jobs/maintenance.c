@@ -125,10 +125,8 @@ int lsm_compact(struct lsm_store *store, struct lsm_table *table, const struct l
 /* Returns a version 1 UUID (RFC 4122) with `number` in place of the clock sequence and node. */
 static struct base_uuid make_record_id(int64_t now_us, uint64_t number)
 {
-    const uint64_t ticks = (uint64_t)now_us * 10 + 0x01B21DD213814000; /* 100 ns since 1582 */
     struct base_uuid id;
-    base_put_be64(id.bytes,
-                  ticks << 32 | (ticks >> 16 & 0xFFFF0000) | 0x1000 | (ticks >> 48 & 0xFFF));
+    base_uuid_set_time(id.bytes, (uint64_t)now_us * 10 + BASE_UUID_UNIX_EPOCH);
     base_put_be64(id.bytes + 8, UINT64_C(1) << 63 | number);
     return id;
 }

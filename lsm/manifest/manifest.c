@@ -39,11 +39,6 @@ enum {
 
 /* Edits. */
 
-static void put_uuid(struct base_buf *edit, struct base_uuid id)
-{
-    base_buf_add(edit, id.bytes, sizeof id.bytes);
-}
-
 /* Appends the start of a change: its lsm_edit_kind and a number. */
 static void put_tagged(struct base_buf *edit, uint8_t tag, uint64_t value)
 {
@@ -60,7 +55,7 @@ static void put_tokens(struct base_buf *edit, int64_t first, int64_t last)
 void lsmi_edit_add(struct base_buf *edit, const struct lsmi_manifest_sstable *sstable)
 {
     put_tagged(edit, LSM_EDIT_ADD, sstable->id);
-    put_uuid(edit, sstable->table_id);
+    base_buf_add_uuid(edit, sstable->table_id);
     base_buf_add_varint(edit, sstable->file_size);
     if (!sstable->has_bounds)
         return;
@@ -92,7 +87,7 @@ static void put_bound(struct base_buf *edit, const struct model_key_bound *bound
 void lsmi_edit_fence(struct base_buf *edit, const struct lsm_fence *fence)
 {
     put_tagged(edit, LSM_EDIT_FENCE, fence->sstable_id);
-    put_uuid(edit, fence->table_id);
+    base_buf_add_uuid(edit, fence->table_id);
     put_tokens(edit, fence->first, fence->last);
     put_bound(edit, &fence->keys.first, 0);
     put_bound(edit, &fence->keys.last, UINT8_MAX);
@@ -104,7 +99,7 @@ void lsmi_edit_unfence(struct base_buf *edit, const struct lsmi_manifest *m, str
         if (!base_uuid_equal(m->fences[i].table_id, table))
             continue;
         put_tagged(edit, LSM_EDIT_UNFENCE, 0);
-        put_uuid(edit, table);
+        base_buf_add_uuid(edit, table);
         return;
     }
 }
@@ -117,13 +112,13 @@ void lsmi_edit_remove(struct base_buf *edit, uint64_t id)
 void lsmi_edit_flushed(struct base_buf *edit, struct base_uuid table, uint64_t upto)
 {
     put_tagged(edit, LSM_EDIT_FLUSHED, upto);
-    put_uuid(edit, table);
+    base_buf_add_uuid(edit, table);
 }
 
 void lsmi_edit_drop(struct base_buf *edit, struct base_uuid table)
 {
     base_buf_add_u8(edit, LSM_EDIT_DROP);
-    put_uuid(edit, table);
+    base_buf_add_uuid(edit, table);
 }
 
 /* Appends a change that raises `log_low`, the lowest commit log position that is still needed. */
@@ -146,22 +141,10 @@ void lsmi_edit_repaired(struct base_buf *edit, uint64_t id, int64_t at_s,
     base_buf_fini(&more);
 }
 
-static bool get_uuid(struct base_reader *in, struct base_uuid *id)
-{
-    struct base_slice s;
-    if (!base_get_raw(in, sizeof id->bytes, &s))
-        return false;
-    memcpy(id->bytes, s.data, sizeof id->bytes);
-    return true;
-}
-
 static bool get_tokens(struct base_reader *in, struct lsm_edit *out)
 {
-    uint64_t first, last;
-    if (!base_get_u64le(in, &first) || !base_get_u64le(in, &last))
+    if (!base_get_i64le(in, &out->first) || !base_get_i64le(in, &out->last))
         return false;
-    out->first = (int64_t)first;
-    out->last = (int64_t)last;
     return out->first <= out->last;
 }
 
@@ -178,7 +161,7 @@ static bool get_bound(struct base_reader *in, struct model_key_bound *bound)
 
 static bool get_fence(struct base_reader *in, struct lsm_edit *out)
 {
-    if (!get_uuid(in, &out->table) || !get_tokens(in, out) || out->first == INT64_MIN)
+    if (!base_get_uuid(in, &out->table) || !get_tokens(in, out) || out->first == INT64_MIN)
         return false;
     out->keys = model_key_range_from_tokens(out->first, out->last);
     return get_bound(in, &out->keys.first) && get_bound(in, &out->keys.last) &&
@@ -210,13 +193,13 @@ bool lsm_edit_next(struct base_reader *edit, struct lsm_edit *out)
     out->kind = (enum lsm_edit_kind)tag;
     switch (out->kind) {
     case LSM_EDIT_ADD:
-        return get_uuid(edit, &out->table) && base_get_varint(edit, &out->file_size);
+        return base_get_uuid(edit, &out->table) && base_get_varint(edit, &out->file_size);
     case LSM_EDIT_FENCE:
         return get_fence(edit, out);
     case LSM_EDIT_UNFENCE:
     case LSM_EDIT_FLUSHED:
     case LSM_EDIT_DROP:
-        return get_uuid(edit, &out->table);
+        return base_get_uuid(edit, &out->table);
     case LSM_EDIT_REMOVE:
     case LSM_EDIT_LOG_LOW:
     case LSM_EDIT_NEXT_ID:

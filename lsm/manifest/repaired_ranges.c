@@ -32,22 +32,21 @@ void lsmi_repaired_release(struct lsmi_repaired *repaired)
 bool lsmi_repaired_decode(struct base_slice bytes, struct lsmi_repaired **out)
 {
     struct base_reader in = base_reader(bytes);
-    uint64_t at, after, upto;
+    int64_t at_s;
     *out = NULL;
-    if (!base_get_varint(&in, &at) || base_reader_left(&in) % 16)
+    if (!base_get_zigzag(&in, &at_s) || base_reader_left(&in) % 16)
         return false;
 
     size_t count = base_reader_left(&in) / 16;
     struct lsm_token_range *tokens = malloc((count + 1) * sizeof *tokens);
     bool ok = true;
     for (size_t i = 0; tokens && ok && i < count; i++) {
-        ok = base_get_u64le(&in, &after) && base_get_u64le(&in, &upto);
-        tokens[i] = (struct lsm_token_range){(int64_t)after, (int64_t)upto};
+        ok = base_get_i64le(&in, &tokens[i].after) && base_get_i64le(&in, &tokens[i].upto);
         ok = ok && tokens[i].after < tokens[i].upto && (!i || tokens[i - 1].upto < tokens[i].after);
     }
 
     if (tokens && ok)
-        *out = lsmi_repaired_new(base_unzigzag(at), tokens, count);
+        *out = lsmi_repaired_new(at_s, tokens, count);
     free(tokens);
     return ok;
 }

@@ -38,16 +38,6 @@ static inline struct lsmi_btree_node **node_children(const struct lsmi_btree_nod
     return (struct lsmi_btree_node **)(void *)(node_items(node) + node->cap);
 }
 
-static inline uint64_t key_prefix(struct base_slice key)
-{
-    if (BASE_LIKELY(key.len >= 8))
-        return base_get_be64(key.data);
-    uint8_t padded[8] = {0};
-    if (key.len)
-        memcpy(padded, key.data, key.len);
-    return base_get_be64(padded);
-}
-
 /* Returns the index of the first entry in [from, count) whose key is >= `key`, or `count`. */
 static unsigned node_lower_bound(const struct lsmi_btree_node *node, unsigned from, uint64_t prefix,
                                  struct base_slice key, bool *exact)
@@ -115,7 +105,7 @@ struct lsmi_btree_item *lsmi_btree_find(const struct lsmi_btree *tree, struct ba
 struct lsmi_btree_item *lsmi_btree_locate(const struct lsmi_btree *tree, struct base_slice key,
                                           struct lsmi_btree_insertion_point *spot)
 {
-    uint64_t prefix = key_prefix(key);
+    uint64_t prefix = base_slice_prefix64(key);
     spot->prefix = prefix;
     spot->before_single = false;
     if (tree->height == 0) {
@@ -175,7 +165,7 @@ bool lsmi_btree_locate_end(const struct lsmi_btree *tree, struct base_slice key,
 {
     if (tree->height == 0)
         return false;
-    spot->prefix = key_prefix(key);
+    spot->prefix = base_slice_prefix64(key);
     struct lsmi_btree_node *node = tree->root;
     for (unsigned level = 0;; level++) {
         const unsigned last = node->count - 1u;
@@ -252,7 +242,7 @@ static int insert_without_split(struct lsmi_btree *tree, struct base_arena *aren
         struct lsmi_btree_node *leaf = node_new(arena, LEAF_CAP_FIRST, true);
         if (!leaf)
             return BASE_E_NOMEM;
-        node_put(leaf, 0, key_prefix(lsmi_btree_key(single)), single, NULL);
+        node_put(leaf, 0, base_slice_prefix64(lsmi_btree_key(single)), single, NULL);
         node_put(leaf, spot->before_single ? 0 : 1, spot->prefix, item, NULL);
         tree->root = leaf;
         tree->height = 1;
@@ -359,7 +349,7 @@ bool lsmi_btree_seek(const struct lsmi_btree *tree, struct base_slice key,
         return c == 0;
     }
 
-    uint64_t prefix = key_prefix(key);
+    uint64_t prefix = base_slice_prefix64(key);
     const struct lsmi_btree_node *node = tree->root;
     while (!node->leaf)
         node = node_prefetch(node_children(node)[find_child(node, prefix, key)]);
@@ -378,7 +368,7 @@ double lsmi_btree_estimate_position(const struct lsmi_btree *tree, struct base_s
 {
     if (tree->height == 0)
         return tree->root && base_slice_compare(lsmi_btree_key(tree->root), key) < 0;
-    const uint64_t prefix = key_prefix(key);
+    const uint64_t prefix = base_slice_prefix64(key);
     const struct lsmi_btree_node *node = tree->root;
     double position = 0, share = 1;
     bool exact;
@@ -490,7 +480,7 @@ static uint64_t node_check(const struct lsmi_btree_node *node, unsigned height,
     uint64_t count = 0;
     for (unsigned i = 0; i < node->count; i++) {
         struct base_slice key = lsmi_btree_key(node_items(node)[i]);
-        BASE_ASSERT(key_prefix(key) == node->prefix[i]);
+        BASE_ASSERT(base_slice_prefix64(key) == node->prefix[i]);
         if (i > (node->leaf ? 0u : 1u)) /* an inner node's item 0 stands for minus infinity */
             BASE_ASSERT(base_slice_compare(lsmi_btree_key(node_items(node)[i - 1]), key) < 0);
         if (!node->leaf)

@@ -183,8 +183,7 @@ static void read_close(struct model_source *base)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     release_pins(s);
-    if (s->merge)
-        s->merge->ops->close(s->merge);
+    model_source_close(s->merge);
 
     for (size_t i = 0; i < s->memtable_cap; i++) {
         lsmi_mt_source_fini(s->memtables[i]);
@@ -354,12 +353,6 @@ static int open_matching_sources(struct lsmi_read *s, const struct model_read *c
     return BASE_OK;
 }
 
-static void close_all(struct model_source *const *sources, size_t count)
-{
-    for (size_t i = 0; i < count; i++)
-        sources[i]->ops->close(sources[i]);
-}
-
 int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
                            const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
                            struct model_source *const *extra, size_t extra_count,
@@ -372,8 +365,8 @@ int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
     if (rc == BASE_OK)
         rc = open_matching_sources(s, cmd, snapshot_seq, err);
     if (rc != BASE_OK) {
-        close_all(s->sources, s->source_count);
-        close_all(extra, extra_count);
+        model_sources_close(s->sources, s->source_count);
+        model_sources_close(extra, extra_count);
         s->source_count = 0;
         return rc;
     }
@@ -582,7 +575,7 @@ static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table
     if (!s || (!snapshot && !lsmi_read_apply_deferred_writes(table->store))) {
         if (s)
             read_close(&s->source);
-        close_all(extra, extra_count);
+        model_sources_close(extra, extra_count);
         return base_err_no_memory(err, "read");
     }
 
@@ -614,7 +607,7 @@ static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table
     if (BASE_LIKELY(rc == BASE_OK && s->version))
         rc = open_rows(s, &view, cmd, extra, extra_count, err);
     else
-        close_all(extra, extra_count);
+        model_sources_close(extra, extra_count);
     lsmi_desc_release(view.indexed);
 
     if (rc == BASE_OK)

@@ -342,8 +342,7 @@ static int read_partition_header(struct lsmi_index_read *r, struct lsmi_read *s,
     BASE_TRY(s->merge->ops->partition(s->merge, out, err));
     if (out->pkey.len == 0 || r->reads_whole_token)
         return BASE_OK;
-    base_buf_reset(&r->static_row);
-    if (base_buf_put_slice(&r->static_row, out->static_row) != BASE_OK)
+    if (base_buf_set(&r->static_row, out->static_row) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     out->static_row = base_buf_view(&r->static_row);
     out->pkey = base_buf_view(&r->pkey);
@@ -383,8 +382,7 @@ static int begin_token(struct lsmi_index_read *r, struct lsmi_read *s, struct ba
 /* Starts reading the partition of the next row key: its first batch of rows, or all of it. */
 static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
 {
-    base_buf_reset(&r->pkey);
-    if (base_buf_put_slice(&r->pkey, r->next.pkey) != BASE_OK)
+    if (base_buf_set(&r->pkey, r->next.pkey) != BASE_OK)
         return base_err_no_memory(err, "read by index");
     r->reads_whole_partition = r->reads_whole_token = false;
     BASE_TRY(collect_row_batch(r, err));

@@ -64,9 +64,7 @@ static int select_key(struct selection *s, struct base_slice pkey, struct base_s
 {
     if (s->keys.count == s->limit->count + MODEL_RANK_EXTRA_ROWS_MAX)
         return BASE_E_LIMIT;
-    base_buf_reset(&s->key);
-    BASE_TRY(base_buf_put_slice(&s->key, pkey));
-    BASE_TRY(base_buf_put_slice(&s->key, ckey));
+    BASE_TRY(model_row_key_set(&s->key, pkey, ckey));
     return model_top_add(&s->keys, base_buf_view(&s->key), NULL);
 }
 

@@ -114,7 +114,6 @@ static int rank_row(struct selection *s, const struct model_live_row *row)
 {
     struct base_slice value;
     double distance;
-    uint8_t rank[RANK_LEN];
     bool is_new = true;
 
     BASE_TRY(charge(s, 1));
@@ -123,8 +122,7 @@ static int rank_row(struct selection *s, const struct model_live_row *row)
         return BASE_OK;
 
     base_buf_reset(&s->key);
-    base_put_be64(rank, encode_distance(distance));
-    BASE_TRY(base_buf_put(&s->key, rank, sizeof rank));
+    BASE_TRY(base_buf_put_be64(&s->key, encode_distance(distance)));
     BASE_TRY(base_buf_put_slice(&s->key, row->pkey));
     BASE_TRY(base_buf_put_slice(&s->key, row->ckey));
 

@@ -11,7 +11,6 @@
 
 struct lsm_read_snapshot;
 struct lsm_sstable;
-struct model_top;
 struct lsmi_desc;
 struct lsmi_lookup_config;
 struct lsmi_row_keys;

@@ -455,8 +455,7 @@ static int open_runs(struct lsm_spill *spill, const struct model_read *cmd, size
     struct spill_source *s = calloc(1, sizeof *s);
     if (!s || !lsmi_sst_merge_reserve(&s->runs, 1 + spill->run_count - first)) {
         free(s);
-        if (other)
-            other->ops->close(other);
+        model_source_close(other);
         return base_err_no_memory(err, NULL);
     }
 

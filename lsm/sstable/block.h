@@ -21,7 +21,6 @@
 #include "model/type/key.h"
 
 struct model_entries;
-struct model_item;
 
 /* A sorted array of key suffixes that follow a common prefix. */
 struct lsmi_keys {

@@ -178,15 +178,10 @@ static enum lsmi_key_format choose_key_format(const struct lsmi_block_builder *b
     return key_format;
 }
 
-static inline size_t varint_len(uint64_t v)
-{
-    return v < 0x80 ? 1 : (size_t)(70 - __builtin_clzll(v)) / 7;
-}
-
 /* Returns the in-memory size of a key's record, excluding its body and its head. */
 static inline size_t record_len(size_t suffix_len)
 {
-    return varint_len((uint64_t)suffix_len << 1) +
+    return base_varint_len((uint64_t)suffix_len << 1) +
            (suffix_len > LSMI_HEAD_LEN ? suffix_len - LSMI_HEAD_LEN : 0);
 }
 
@@ -297,7 +292,7 @@ static int plan_block(struct lsmi_block_builder *b, struct plan *plan)
         plan->columns[LSMI_COLUMN_ROWS][i] = end - p->row_begin;
         plan->columns[LSMI_COLUMN_PREFIX_LEN][i] = p->prefix_len;
         plan->unpacked_size += record_len(p->key_len - plan->pkey_prefix) +
-                               varint_len(p->row_begin) + varint_len(p->prefix_len) +
+                               base_varint_len(p->row_begin) + base_varint_len(p->prefix_len) +
                                p->prefix_len + *extra;
         plan_rows(b, p->row_begin, end, p->prefix_len, plan);
     }

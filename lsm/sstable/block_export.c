@@ -194,24 +194,19 @@ int lsmi_runs_export(struct lsm_sstable *sst, uint64_t file, const struct lsm_to
     return rc;
 }
 
-/* Returns the number of tokens in (after, upto]. */
-static double count_tokens(int64_t after, int64_t upto)
-{
-    return (double)((uint64_t)upto - (uint64_t)after);
-}
-
 uint64_t lsmi_runs_estimate_size(const struct lsm_sstable *sst,
                                  const struct lsm_token_range *tokens, size_t count)
 {
     const struct lsm_sstable_info *info = &sst->info;
-    double overlapping_tokens = 0, all = count_tokens(info->token_min, info->token_max) + 1;
+    double overlapping_tokens = 0,
+           all = (double)model_count_tokens(info->token_min, info->token_max) + 1;
     for (size_t i = 0; i < count && info->partition_count; i++) {
         if (!overlaps_range(sst, &tokens[i]))
             continue;
         bool begins = tokens[i].after < info->token_min;
         int64_t after = begins ? info->token_min : tokens[i].after,
                 upto = tokens[i].upto > info->token_max ? info->token_max : tokens[i].upto;
-        overlapping_tokens += count_tokens(after, upto) + begins;
+        overlapping_tokens += (double)model_count_tokens(after, upto) + begins;
     }
     return overlapping_tokens > 0
                ? 1 + (uint64_t)(overlapping_tokens / all * (double)sst->footer.index_offset)

@@ -149,18 +149,16 @@ static bool parse_header(struct base_slice packed, struct unpack *u)
     struct base_reader in = base_reader(packed);
     struct base_slice common;
     uint8_t kind;
-    uint64_t ts;
     u->end = packed.data + packed.len;
     if (packed.len > INT32_MAX || !base_get_u8(&in, &kind) || kind != LSMI_BLOCK_DATA ||
         !base_get_u8(&in, &u->flags) || (u->flags & ~LSMI_BLOCK_DATA_FLAGS) ||
         !base_get_varint(&in, &u->partitions) || !base_get_varint(&in, &u->rows) ||
-        !base_get_varint(&in, &u->size) || !base_get_varint(&in, &ts) ||
+        !base_get_varint(&in, &u->size) || !base_get_zigzag(&in, &u->ts_min) ||
         !base_get_u8(&in, &u->common_len) || u->common_len > LSMI_SHARED_ROW_PREFIX_MAX ||
         !base_get_raw(&in, u->common_len, &common))
         return false;
 
     u->common = base_get_le64(in.next - u->common_len);
-    u->ts_min = base_unzigzag(ts);
     u->key_format = (u->flags & LSMI_BLOCK_KEY_FORMAT_MASK) >> 3;
 
     /* Bound the counts and the unpacked size by the packed length, so that a malformed header

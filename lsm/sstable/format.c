@@ -209,7 +209,7 @@ struct base_slice lsmi_expiry_stats_encode(const struct lsm_expiry_stats *stats,
 bool lsmi_expiry_stats_decode(struct base_slice bytes, struct lsm_expiry_stats *out)
 {
     struct base_reader in = base_reader(bytes);
-    uint64_t written, purged_before, time_s = 0;
+    uint64_t time_s = 0;
     *out = (struct lsm_expiry_stats){.is_known = true};
     if (!base_get_varint(&in, &out->permanent_count) ||
         !base_get_varint(&in, &out->temporary_count))
@@ -217,10 +217,8 @@ bool lsmi_expiry_stats_decode(struct base_slice bytes, struct lsm_expiry_stats *
 
     if (!out->temporary_count)
         return true;
-    if (!base_get_varint(&in, &written) || !base_get_varint(&in, &purged_before))
+    if (!base_get_zigzag(&in, &out->written_s) || !base_get_zigzag(&in, &out->purged_before_s))
         return false;
-    out->written_s = base_unzigzag(written);
-    out->purged_before_s = base_unzigzag(purged_before);
 
     for (size_t i = 0; i < LSM_EXPIRY_QUANTILES; i++) {
         uint64_t step_s;

@@ -56,8 +56,7 @@ void lsmi_sst_merge_reset(struct lsmi_sst_merge *m)
 
 void lsmi_sst_merge_fini(struct lsmi_sst_merge *m)
 {
-    if (m->merge)
-        m->merge->ops->close(m->merge);
+    model_source_close(m->merge);
     m->merge = NULL;
     lsmi_sst_merge_reset(m);
     for (size_t i = 0; i < m->cap; i++)

@@ -6,8 +6,6 @@
 
 #include "lsm/sstable/cursor.h"
 
-struct model_source;
-
 /* Receives the keys of unreadable blocks. An error ends the walk. */
 struct lsmi_loss_sink {
     int (*lost)(void *ctx, const struct model_key_range *keys, const struct base_err *cause,

@@ -168,8 +168,7 @@ static int make_bound_marker(struct lsmi_sst_cursor *c, struct base_slice bound,
                              struct base_err *err)
 {
     BASE_ASSERT(bound.len > 0);
-    base_buf_reset(&c->bound);
-    BASE_TRY(explain(c, base_buf_put_slice(&c->bound, bound), err));
+    BASE_TRY(explain(c, base_buf_set(&c->bound, bound), err));
     uint8_t *position = &c->bound.data[c->bound.len - 1];
     if (*position == MODEL_KEY_AT)
         *position = lo ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER;
@@ -451,8 +450,7 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
         near =
             cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
 
-    base_buf_reset(&c->pkey);
-    BASE_TRY(explain(c, base_buf_put_slice(&c->pkey, cmd->pkey), err));
+    BASE_TRY(explain(c, base_buf_set(&c->pkey, cmd->pkey), err));
     BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0),
                      err));
 

@@ -45,8 +45,7 @@ static inline int explain(const struct verify *v, int rc, struct base_err *err)
 static int set_buffer(const struct verify *v, struct base_buf *buf, struct base_slice s,
                       struct base_err *err)
 {
-    base_buf_reset(buf);
-    return explain(v, base_buf_put_slice(buf, s), err);
+    return explain(v, base_buf_set(buf, s), err);
 }
 
 /* Index. */

@@ -29,6 +29,7 @@
 #include "lsm/sstable/outline.h"
 #include "lsm/sstable/runs.h"
 #include "model/guardrail/size_watch.h"
+#include "model/type/key.h"
 
 enum {
     CHUNK_SIZE = 256 * 1024,
@@ -36,7 +37,7 @@ enum {
     LEAF_SIZE = 4096,       /* target size of an index block that points to data blocks */
     INNER_SIZE = 64 * 1024, /* target size of any other index block */
     INNER_ENTRIES_MIN = 8,
-    KEPT_SIZE_MAX = 1 << 20 /* bytes of a buffer that is kept for the next block */
+    KEPT_SIZE_MAX = 1 << 20 /* bytes of a buffer that is kept for the next block (invariant 4) */
 };
 
 /* One level of the index while it is held in memory. */
@@ -108,13 +109,6 @@ static inline int explain(struct lsmi_sst_writer *w, int rc, const char *what, s
     return BASE_LIKELY(rc == BASE_OK) ? rc : fail_write(w, rc, what, err);
 }
 
-/* Frees a buffer whose contents are no longer needed, if it is very large (invariant 4). */
-static void free_if_large(struct base_buf *buf)
-{
-    if (buf->cap > KEPT_SIZE_MAX)
-        base_buf_fini(buf);
-}
-
 /* File output. */
 
 static int write_chunk(struct lsmi_sst_writer *w, struct base_err *err)
@@ -154,8 +148,7 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
     if (rc == BASE_E_LIMIT || compressor == BASE_COMPRESS_NONE ||
         w->packed.len > raw.len - raw.len / 8) {
         compressor = BASE_COMPRESS_NONE;
-        base_buf_reset(&w->packed);
-        rc = base_buf_put_slice(&w->packed, raw);
+        rc = base_buf_set(&w->packed, raw);
     }
     if (!rc)
         rc = lsmi_frame_append_trailer(&w->packed, 0, compressor, (uint32_t)raw.len, w->footer.salt,
@@ -165,7 +158,7 @@ static int append_frame(struct lsmi_sst_writer *w, struct base_slice raw, int co
     *frame_len = (uint32_t)w->packed.len;
 
     rc = append(w, base_buf_view(&w->packed), err);
-    free_if_large(&w->packed);
+    base_buf_free_if_large(&w->packed, KEPT_SIZE_MAX);
     return rc;
 }
 
@@ -261,23 +254,15 @@ static int write_index(struct lsmi_sst_writer *w, struct base_err *err)
 
 /* Data blocks. */
 
-/* Sets `key` to `pkey` followed by `ckey`. */
-static int set_key(struct base_buf *key, struct base_slice pkey, struct base_slice ckey)
-{
-    base_buf_reset(key);
-    int rc = base_buf_put_slice(key, pkey);
-    return rc ? rc : base_buf_put_slice(key, ckey);
-}
-
 /* Sets `key` to the pkey of a partition in the block builder, followed by the ckey of `row` unless
  * that is NULL. */
 static int set_buffered_key(struct base_buf *key, const struct lsmi_block_builder *b,
                             const struct lsmi_builder_partition *p,
                             const struct lsmi_builder_row *row)
 {
-    return set_key(key, base_slice(b->bytes.data + p->key_at, p->key_len),
-                   row ? base_slice(b->bytes.data + row->key_at, row->key_len)
-                       : (struct base_slice){0});
+    return model_row_key_set(key, base_slice(b->bytes.data + p->key_at, p->key_len),
+                             row ? base_slice(b->bytes.data + row->key_at, row->key_len)
+                                 : (struct base_slice){0});
 }
 
 /* Truncates w->key to its shortest prefix that is greater than the previous block's last key. */
@@ -320,7 +305,7 @@ static int append_data_block(struct lsmi_sst_writer *w, size_t expanded_size, st
 
     if (w->raw.cap > KEPT_SIZE_MAX)
         lsmi_outliner_free_spare(&w->outliner);
-    free_if_large(&w->raw);
+    base_buf_free_if_large(&w->raw, KEPT_SIZE_MAX);
     return BASE_OK;
 }
 
@@ -345,8 +330,8 @@ static int write_block(struct lsmi_sst_writer *w, bool continues, struct base_er
         rc = lsmi_builder_finish(b, continues, &w->raw);
     BASE_TRY(explain(w, rc, "data block", err));
 
-    free_if_large(&b->bytes);
-    free_if_large(&b->extras);
+    base_buf_free_if_large(&b->bytes, KEPT_SIZE_MAX);
+    base_buf_free_if_large(&b->extras, KEPT_SIZE_MAX);
     return append_data_block(w, b->unpacked_len, err);
 }
 
@@ -408,10 +393,11 @@ static int write_columnar_block(struct lsmi_sst_writer *w, size_t count, bool co
     const struct model_item *rows = w->cutter.rows;
     const size_t expanded_size = model_cutter_get_input_size(&w->cutter, count);
     BASE_TRY(write_block(w, head.continued, err));
-    int rc = set_key(&w->key, head.pkey, head.continued ? rows[0].ckey : (struct base_slice){0});
+    int rc = model_row_key_set(&w->key, head.pkey,
+                               head.continued ? rows[0].ckey : (struct base_slice){0});
     if (!rc) {
         shorten_separator(w);
-        rc = set_key(&w->last_key, head.pkey, rows[count - 1].ckey);
+        rc = model_row_key_set(&w->last_key, head.pkey, rows[count - 1].ckey);
     }
     base_buf_reset(&w->raw);
     if (!rc)
@@ -574,8 +560,7 @@ int lsmi_sst_writer_item(struct lsmi_sst_writer *w, const struct model_item *ite
     else
         watch_row(w, item->row);
 
-    base_buf_reset(&w->ckey);
-    return explain(w, base_buf_put_slice(&w->ckey, item->ckey), "row", err);
+    return explain(w, base_buf_set(&w->ckey, item->ckey), "row", err);
 }
 
 /* Copying whole blocks. A block streamed from another node is written without re-encoding, but is
@@ -608,8 +593,7 @@ static int check_and_count_rows(struct lsmi_sst_writer *w, const struct lsmi_blo
             watch_row(w, item.row);
     }
 
-    base_buf_reset(&w->ckey);
-    return explain(w, base_buf_put_slice(&w->ckey, previous), "row", err);
+    return explain(w, base_buf_set(&w->ckey, previous), "row", err);
 }
 
 /* Returns true if the block's first partition is a valid continuation of the current partition. */
@@ -682,7 +666,7 @@ int lsmi_sst_writer_copy_block(struct lsmi_sst_writer *w, const struct lsmi_bloc
     BASE_TRY(check_and_count_copied_block(w, b, err));
 
     base_buf_reset(&w->packed);
-    int rc = set_key(&w->last_key, base_buf_view(&w->pkey), base_buf_view(&w->ckey));
+    int rc = model_row_key_set(&w->last_key, base_buf_view(&w->pkey), base_buf_view(&w->ckey));
     if (!rc)
         rc = base_buf_put_slice(&w->packed, frame->payload);
     uint64_t offset = w->offset;

@@ -226,8 +226,7 @@ static int import_partition(struct lsmi_import *import, struct model_partition p
     }
 
     /* The sink needs the key beyond the end of the page. */
-    base_buf_reset(&import->in.pkey);
-    if (base_buf_put_slice(&import->in.pkey, partition.pkey) != BASE_OK)
+    if (base_buf_set(&import->in.pkey, partition.pkey) != BASE_OK)
         return base_err_no_memory(err, "import");
     partition.pkey = base_buf_view(&import->in.pkey);
     import->deletion = partition.deletion;

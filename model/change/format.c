@@ -80,9 +80,8 @@ static void put_hex_member(struct formatter *f, const char *name, struct base_sl
 
 static int put_id(const struct model_event_view *view, struct base_buf *out)
 {
-    char id[37];
-    base_uuid_print(view->origin->id, id);
-    return base_buf_printf(out, "%s:%" PRIu64, id, view->event->number);
+    return base_buf_printf(out, "%s:%" PRIu64, base_uuid_text(view->origin->id).text,
+                           view->event->number);
 }
 
 /* Keys. */

@@ -37,13 +37,12 @@ static bool parse_times(struct parser *p, struct model_columnar_times *out)
 
 static bool parse_summary(struct base_reader *in, struct model_columnar_summary *out)
 {
-    uint64_t ts_min, expires_s;
+    uint64_t expires_s;
     if (!base_get_u8(in, &out->flags) ||
         out->flags & ~(MODEL_COLUMNAR_IRREGULAR | MODEL_COLUMNAR_HAS_TOMBSTONES) ||
-        !base_get_varint(in, &ts_min) || !base_get_varint(in, &expires_s) ||
+        !base_get_zigzag(in, &out->ts_min) || !base_get_varint(in, &expires_s) ||
         expires_s > MODEL_EXPIRES_MAX + 1)
         return false;
-    out->ts_min = base_unzigzag(ts_min);
     out->expires_s = expires_s ? (int64_t)expires_s - 1 : INT64_MAX;
     return true;
 }

@@ -39,11 +39,6 @@ struct builder {
     struct base_slice strings[ROWS_MAX];
 };
 
-static inline size_t get_varint_len(uint64_t v)
-{
-    return v < 0x80 ? 1 : (size_t)(70 - __builtin_clzll(v)) / 7;
-}
-
 static inline void set_time(struct builder *b, enum time_kind kind, size_t i, uint64_t value)
 {
     b->times[kind][i] = value;
@@ -137,9 +132,9 @@ static void collect_header(struct builder *b, size_t i, struct base_slice encode
     if (row.flags & MODEL_ROW_LIVENESS_TTL) {
         set_time(b, TIME_TTL, i, ttl);
         set_time(b, TIME_LOCAL_S, i, expires_s - model_columnar_predict_local_s(ts, ttl));
-        extras += get_varint_len(ttl);
+        extras += base_varint_len(ttl);
         b->is_exact &= extras[-1] < 0x80;
-        extras += get_varint_len(expires_s);
+        extras += base_varint_len(expires_s);
         b->is_exact &= extras[-1] < 0x80;
     }
 
@@ -160,11 +155,11 @@ static size_t collect_cell_times(struct builder *b, size_t i, const struct model
 
     if (cell->flags & MODEL_CELL_OWN_TS) {
         set_time(b, TIME_TS, i, age);
-        len += get_varint_len(base_zigzag((int64_t)age));
+        len += base_varint_len(base_zigzag((int64_t)age));
     }
     if (cell->flags & MODEL_CELL_EXPIRING) {
         set_time(b, TIME_TTL, i, ttl - row_ttl);
-        len += get_varint_len(ttl);
+        len += base_varint_len(ttl);
     }
 
     if (cell->flags & (MODEL_CELL_EXPIRING | MODEL_CELL_DEAD)) {
@@ -172,7 +167,7 @@ static size_t collect_cell_times(struct builder *b, size_t i, const struct model
                                        ? b->liveness[i].expires_s
                                        : model_columnar_predict_local_s((uint64_t)cell->ts, ttl);
         set_time(b, TIME_LOCAL_S, i, (uint64_t)cell->local_s - predicted);
-        len += get_varint_len((uint64_t)cell->local_s);
+        len += base_varint_len((uint64_t)cell->local_s);
     }
     return len;
 }
@@ -183,7 +178,7 @@ static void collect_cells(struct builder *b, size_t i)
     struct row_reader *r = &b->readers[i];
     const uint64_t column = r->column;
     const uint8_t *after_column =
-        r->cells.reader.next + get_varint_len((uint32_t)column - r->cells.column);
+        r->cells.reader.next + base_varint_len((uint32_t)column - r->cells.column);
     struct model_cell cell;
 
     read_cell(r, &cell);
@@ -198,7 +193,7 @@ static void collect_cells(struct builder *b, size_t i)
         len += collect_cell_times(b, i, &cell);
     if (model_columnar_has_value(flags)) {
         b->strings[i] = cell.value.len ? cell.value : BASE_SLICE_LIT("");
-        len += get_varint_len(cell.value.len) + cell.value.len;
+        len += base_varint_len(cell.value.len) + cell.value.len;
     }
 
     /* The cells of a multi-cell column are stored together, in their row encoding. */

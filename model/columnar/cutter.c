@@ -33,11 +33,10 @@ void model_cutter_fini(struct model_cutter *c)
 
 bool model_cutter_may_begin(struct model_cutter *c, struct base_slice encoded)
 {
-    struct model_row row;
+    struct model_cells cells;
     struct model_cell cell;
-    if (encoded.len < LONG_VALUE_LEN || !model_row_decode(encoded, &row))
+    if (encoded.len < LONG_VALUE_LEN || !model_cells_open(encoded, &cells))
         return true;
-    struct model_cells cells = model_cells_begin(&row);
     if (model_cells_next(&cells, &cell) <= 0 || cell.value.len < LONG_VALUE_LEN ||
         model_cells_next(&cells, &cell) != 0)
         return true;

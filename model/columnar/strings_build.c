@@ -94,17 +94,6 @@ static int put_dictionary(struct base_buf *out, const struct input *in, size_t *
 
 /* FIXED. */
 
-/* Returns `len` bytes, at most 8, as a big-endian number. */
-static inline uint64_t get_unsigned(const uint8_t *bytes, size_t len)
-{
-    if (len == sizeof(uint64_t))
-        return base_get_be64(bytes);
-    uint64_t number = 0;
-    for (size_t i = 0; i < len; i++)
-        number = number << 8 | bytes[i];
-    return number;
-}
-
 /* Returns a - b for numbers of `len` bytes, as the signed difference of the least magnitude. */
 static inline int64_t subtract(uint64_t a, uint64_t b, size_t len)
 {
@@ -136,10 +125,10 @@ static size_t find_lanes(const struct input *in, uint8_t lanes[2 * MODEL_STRINGS
 static int put_lane(struct base_buf *out, const struct input *in, size_t offset, size_t len)
 {
     uint64_t numbers[MODEL_COLUMNAR_ROWS_MAX];
-    const uint64_t first = get_unsigned(in->first.data + offset, len);
+    const uint64_t first = base_get_be(in->first.data + offset, len);
     for (size_t i = 0; i < in->count; i++)
         if (in->is_present[i])
-            numbers[i] = first + (uint64_t)subtract(get_unsigned(in->strings[i].data + offset, len),
+            numbers[i] = first + (uint64_t)subtract(base_get_be(in->strings[i].data + offset, len),
                                                     first, len);
     return put_present_numbers(out, in, numbers);
 }

@@ -115,8 +115,7 @@ const char *model_guardrail_get_name(enum model_guardrail id)
 
 /* Messages. */
 
-static void append(struct model_violation *v, const char *fmt, ...) BASE_PRINTF(2, 3);
-static void append(struct model_violation *v, const char *fmt, ...)
+BASE_PRINTF(2, 3) static void append(struct model_violation *v, const char *fmt, ...)
 {
     const size_t len = strlen(v->text);
     va_list args;

@@ -16,16 +16,15 @@ void model_size_watch_check_row(const struct model_size_watch *watch, struct bas
                                 struct base_slice pkey, struct base_slice row)
 {
     struct model_oversized place = {.table_id = table_id, .pkey = pkey};
-    struct model_row decoded;
+    struct model_cells cells;
     struct model_cell cell;
 
     if (!model_guardrail_is_on(watch->guardrails, MODEL_GUARD_COLLECTION_SIZE) &&
         !model_guardrail_is_on(watch->guardrails, MODEL_GUARD_ITEMS_PER_COLLECTION))
         return;
-    if (!row.len || !model_row_decode(row, &decoded))
+    if (!row.len || !model_cells_open(row, &cells))
         return;
 
-    struct model_cells cells = model_cells_begin(&decoded);
     for (bool has_cell = model_cells_next(&cells, &cell) > 0; has_cell;) {
         uint64_t count = 0, size = 0;
         for (place.column = cell.column; has_cell && cell.column == place.column;

@@ -208,14 +208,11 @@ static bool is_valid_ckey(struct base_slice ckey)
 /* Decodes the token range and start key if `range` is set, and otherwise the partition key. */
 static bool get_key_range(struct base_reader *in, bool range, struct model_read *cmd)
 {
-    uint64_t after, upto;
     if (!range)
         return base_get_bytes(in, &cmd->pkey) && model_pkey_is_valid(cmd->pkey);
-    if (!base_get_u64le(in, &after) || !base_get_u64le(in, &upto) ||
+    if (!base_get_i64le(in, &cmd->token_after) || !base_get_i64le(in, &cmd->token_upto) ||
         !base_get_bytes(in, &cmd->start_pkey))
         return false;
-    cmd->token_after = (int64_t)after;
-    cmd->token_upto = (int64_t)upto;
     return cmd->token_after < cmd->token_upto && cmd->start_pkey.len <= MODEL_PKEY_LEN_MAX + 1;
 }
 
@@ -254,17 +251,14 @@ int model_slices_get(struct base_reader *in, struct base_arena *arena, struct mo
 /* Decodes the truncation time, the read time, the page limits and the tombstone purge time. */
 static bool get_limits(struct base_reader *in, struct model_command *out)
 {
-    uint64_t truncated, now, rows, partition_rows, bytes, gc_before;
-    if (!base_get_varint(in, &truncated) || !base_get_varint(in, &now) ||
+    uint64_t rows, partition_rows, bytes;
+    if (!base_get_zigzag(in, &out->truncated_us) || !base_get_zigzag(in, &out->cmd.now_s) ||
         !base_get_varint(in, &rows) || !base_get_varint(in, &partition_rows) ||
-        !base_get_varint(in, &bytes) || !base_get_varint(in, &gc_before))
+        !base_get_varint(in, &bytes) || !base_get_zigzag(in, &out->gc_before_s))
         return false;
-    out->truncated_us = base_unzigzag(truncated);
-    out->cmd.now_s = base_unzigzag(now);
     out->limits.rows_max = rows - 1; /* 0 wraps around to "no limit" */
     out->limits.partition_rows_max = partition_rows - 1;
     out->limits.bytes_max = bytes - 1;
-    out->gc_before_s = base_unzigzag(gc_before);
     return out->cmd.now_s < NOW_MAX && out->cmd.now_s > -NOW_MAX && out->limits.rows_max > 0 &&
            out->limits.partition_rows_max > 0 && out->limits.bytes_max > 0;
 }

@@ -138,8 +138,7 @@ static int close_open_tombstone(struct model_page_writer *w)
         return BASE_OK;
 
     struct base_buf *key = &w->scratch;
-    base_buf_reset(key);
-    BASE_TRY(base_buf_put_slice(key, last_ckey(w)));
+    BASE_TRY(base_buf_set(key, last_ckey(w)));
     BASE_TRY(base_buf_reserve(w->out, key->len + 4 * BASE_VARINT_LEN_MAX));
     BASE_ASSERT(key->len > 0);
 

@@ -13,19 +13,6 @@ enum part { PART_KEY = 1, PART_LIVENESS, PART_DELETION, PART_ORIGINALS, PART_CEL
 
 /* The parts of a row. */
 
-/* Returns at most WORD_LEN bytes as a big-endian number. */
-static inline uint64_t get_number(const uint8_t *bytes, size_t len)
-{
-    if (len == WORD_LEN)
-        return base_get_be64(bytes);
-    if (len >= 4) /* two loads, which overlap */
-        return (uint64_t)base_get_be32(bytes) << 8 * (len - 4) | base_get_be32(bytes + len - 4);
-    uint64_t number = 0;
-    for (size_t i = 0; i < len; i++)
-        number = number << 8 | bytes[i];
-    return number;
-}
-
 static inline uint64_t reduce_number(uint64_t number, size_t len)
 {
     return number + len * UINT64_C(0xD1B54A32D192ED03);
@@ -34,7 +21,7 @@ static inline uint64_t reduce_number(uint64_t number, size_t len)
 /* Reduces a string to a word, which has yet to be mixed. */
 static inline uint64_t reduce_string(struct base_slice s)
 {
-    return s.len <= WORD_LEN ? reduce_number(get_number(s.data, s.len), s.len)
+    return s.len <= WORD_LEN ? reduce_number(base_get_be(s.data, s.len), s.len)
                              : base_checksum(s.data, s.len);
 }
 
@@ -59,7 +46,7 @@ static inline uint64_t hash_times(uint64_t seed, struct model_item_times t)
 static inline uint64_t hash_key_head(struct base_slice ckey, uint64_t *tail)
 {
     const size_t len = ckey.len - 1, head_len = len > WORD_LEN ? len - WORD_LEN : 0;
-    *tail = get_number(ckey.data + head_len, len - head_len);
+    *tail = base_get_be(ckey.data + head_len, len - head_len);
     return model_hash_mix(get_seed((uint64_t)len << 8 | PART_KEY),
                           reduce_string(base_slice(ckey.data, head_len)));
 }

@@ -19,9 +19,7 @@ int model_path_put(const struct model_type *type, struct base_slice element, str
 
 int model_path_put_field(uint16_t field, struct base_buf *out)
 {
-    uint8_t bytes[2];
-    base_put_be16(bytes, field);
-    return base_buf_put(out, bytes, sizeof bytes);
+    return base_buf_put_be16(out, field);
 }
 
 int model_path_get(const struct model_type *type, const struct model_cell *cell,

@@ -287,17 +287,16 @@ static int report_corrupt_row(struct evaluator *eval)
 static int find_cell(struct evaluator *eval, const struct model_condition *c,
                      struct base_slice encoded, struct base_slice *value, bool *is_null)
 {
-    struct model_row row;
+    struct model_cells it;
     struct model_cell cell;
     uint32_t index = 0;
     int n = 0;
 
     if (encoded.len == 0)
         return BASE_OK;
-    if (!model_row_decode(encoded, &row))
+    if (!model_cells_open(encoded, &it))
         return report_corrupt_row(eval);
 
-    struct model_cells it = model_cells_begin(&row);
     while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
         if (cell.column < c->column || !model_cell_is_live(&cell))
             continue;

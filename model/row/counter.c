@@ -11,14 +11,11 @@ int model_counter_next_shard(struct base_reader *in, struct model_counter_shard 
         return 0;
     struct base_slice last = shard->host;
     const uint8_t *begin = in->next;
-    uint64_t clock, count;
-    if (!base_get_raw(in, 16, &shard->host) || !base_get_varint(in, &clock) ||
-        !base_get_varint(in, &count))
+    if (!base_get_raw(in, 16, &shard->host) || !base_get_zigzag(in, &shard->clock) ||
+        !base_get_zigzag(in, &shard->count))
         return -1;
     if (last.len && memcmp(last.data, shard->host.data, 16) >= 0)
         return -1;
-    shard->clock = base_unzigzag(clock);
-    shard->count = base_unzigzag(count);
     shard->encoded = base_slice(begin, (size_t)(in->next - begin));
     return 1;
 }

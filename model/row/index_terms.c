@@ -347,8 +347,7 @@ static int emit_cell(const struct model_index_emit *emit, size_t index, const st
         return emit_path(emit, index, e, cell);
     if (e->target != MODEL_INDEX_ENTRIES)
         return emit_value(emit, index, e, cell->value);
-    base_buf_reset(emit->scratch);
-    int rc = base_buf_put_slice(emit->scratch, cell->path);
+    int rc = base_buf_set(emit->scratch, cell->path);
     if (rc == BASE_OK)
         rc = put_component(e->term_type, cell->value, emit->scratch);
     if (rc != BASE_OK)

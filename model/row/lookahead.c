@@ -9,9 +9,7 @@ enum { ENTRIES_MAX = MODEL_SPAN_ROWS_MAX + MODEL_NARROW_ROWS_MAX };
 
 int model_entry_put_pkey(const struct model_entry *entry, struct base_buf *out)
 {
-    uint8_t token[sizeof entry->token];
-    base_put_be64(token, entry->token);
-    BASE_TRY(base_buf_put(out, token, sizeof token));
+    BASE_TRY(base_buf_put_be64(out, entry->token));
     return base_buf_put(out, entry->key, entry->key_len);
 }
 

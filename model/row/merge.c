@@ -103,16 +103,6 @@ struct merge {
 
 /* Priority queue. */
 
-static inline uint64_t key_prefix(struct base_slice key)
-{
-    if (BASE_LIKELY(key.len >= 8))
-        return base_get_be64(key.data);
-    uint8_t bytes[8] = {0};
-    if (key.len)
-        memcpy(bytes, key.data, key.len);
-    return base_get_be64(bytes);
-}
-
 static inline int entry_compare(const struct entry *entry, uint64_t prefix, struct base_slice key)
 {
     if (BASE_LIKELY(entry->prefix != prefix))
@@ -123,7 +113,7 @@ static inline int entry_compare(const struct entry *entry, uint64_t prefix, stru
 /* Inserts an input. The top is probed first, because keys tend to come in runs from one input. */
 static void queue_put(struct queue *q, struct input *input, struct base_slice key, bool descending)
 {
-    const uint64_t prefix = key_prefix(key);
+    const uint64_t prefix = base_slice_prefix64(key);
     bool ties = false;
     size_t lo = 0, hi = q->count; /* insertion point is in lo..hi; keys below lo come later */
     size_t probe = hi - 1;
@@ -822,9 +812,9 @@ static int merge_span(struct model_source *src, uint32_t rows_max, struct model_
 
 /* Opening and closing. */
 
-static void close_sources(struct model_source *const *sources, size_t n)
+void model_sources_close(struct model_source *const *sources, size_t count)
 {
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < count; i++)
         sources[i]->ops->close(sources[i]);
 }
 
@@ -890,7 +880,7 @@ int model_merge_reopen(struct model_source *merge, struct model_source *const *s
     m->has_first = false;
 
     if (!merge_reserve(m, n)) {
-        close_sources(sources, n);
+        model_sources_close(sources, n);
         return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
     }
 
@@ -910,7 +900,7 @@ int model_merge_open(struct model_source *const *sources, size_t n,
     *out = NULL;
     struct merge *m = calloc(1, sizeof *m);
     if (!m) {
-        close_sources(sources, n);
+        model_sources_close(sources, n);
         return base_err_set(err, BASE_E_NOMEM, "merge of %zu sources: out of memory", n);
     }
 

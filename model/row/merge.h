@@ -125,6 +125,14 @@ struct model_source_ops {
     int (*span)(struct model_source *src, uint32_t rows_max, struct model_span *out,
                 struct base_err *err);
 };
+/* Closes a source. Accepts NULL. */
+static inline void model_source_close(struct model_source *src)
+{
+    if (src)
+        src->ops->close(src);
+}
+/* Closes each of `count` sources. */
+void model_sources_close(struct model_source *const *sources, size_t count);
 
 /* Slices of a partition. */
 

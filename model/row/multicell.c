@@ -18,15 +18,10 @@ static int fail(const struct model_type *type, int rc, struct base_err *err)
     return modeli_report_error(type, rc, err);
 }
 
-#define UUID_EPOCH_TICKS INT64_C(0x01B21DD213814000) /* 1582-10-15 to 1970, in 100 ns units */
-
 struct base_uuid model_list_position(int64_t ticks, const uint8_t node[8])
 {
     struct base_uuid id;
-    uint64_t since = (uint64_t)ticks + (uint64_t)UUID_EPOCH_TICKS;
-    base_put_be32(id.bytes, (uint32_t)since);
-    base_put_be16(id.bytes + 4, (uint16_t)(since >> 32));
-    base_put_be16(id.bytes + 6, (uint16_t)((since >> 48 & 0x0FFF) | 0x1000));
+    base_uuid_set_time(id.bytes, (uint64_t)ticks + (uint64_t)BASE_UUID_UNIX_EPOCH);
     memcpy(id.bytes + 8, node, 8);
     id.bytes[8] = (uint8_t)((id.bytes[8] & 0x3F) | 0x80);
     return id;
@@ -34,10 +29,7 @@ struct base_uuid model_list_position(int64_t ticks, const uint8_t node[8])
 
 int64_t model_list_position_ticks(struct base_uuid position)
 {
-    uint64_t since = (uint64_t)base_get_be32(position.bytes) |
-                     (uint64_t)base_get_be16(position.bytes + 4) << 32 |
-                     (uint64_t)(base_get_be16(position.bytes + 6) & 0x0FFF) << 48;
-    return (int64_t)(since - (uint64_t)UUID_EPOCH_TICKS);
+    return (int64_t)base_uuid_get_time(position.bytes) - BASE_UUID_UNIX_EPOCH;
 }
 
 /* Value to cells. */
@@ -149,9 +141,7 @@ int model_cell_assembler_begin(struct model_cell_assembler *im, const struct mod
 /* Appends `value` with a 4-byte big-endian length, as in CQL's serialization of collections. */
 static int put_length_prefixed(struct base_buf *out, struct base_slice value)
 {
-    BASE_TRY(base_buf_reserve(out, 4 + value.len));
-    base_put_be32(out->data + out->len, (uint32_t)value.len);
-    out->len += 4;
+    BASE_TRY(base_buf_put_be32(out, (uint32_t)value.len));
     return base_buf_put_slice(out, value);
 }
 
@@ -235,13 +225,11 @@ int model_cell_assembler_end(struct model_cell_assembler *im, bool *is_null, str
 static int put_total(struct base_slice context, struct base_buf *scratch, struct base_slice *value,
                      struct base_err *err)
 {
-    uint8_t bytes[8];
     int64_t total;
     if (!model_counter_total(context, &total))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt counter");
-    base_put_be64(bytes, (uint64_t)total);
-    BASE_TRY(base_err_explain(err, base_buf_put(scratch, bytes, sizeof bytes), "counter value"));
-    *value = base_slice(scratch->data + scratch->len - sizeof bytes, sizeof bytes);
+    BASE_TRY(base_err_explain(err, base_buf_put_be64(scratch, (uint64_t)total), "counter value"));
+    *value = base_slice(scratch->data + scratch->len - sizeof total, sizeof total);
     return BASE_OK;
 }
 

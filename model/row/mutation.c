@@ -283,7 +283,7 @@ bool model_mutation_get_timestamp_range(const struct model_mutation *m, int64_t 
 
 /* Merging mutations. */
 
-static int compare_ckeys(const void *a, const void *b)
+int model_mutation_compare_row_parts(const void *a, const void *b)
 {
     const struct model_mutation_row_part *x = a, *y = b;
     return base_slice_compare(x->ckey, y->ckey);
@@ -316,9 +316,9 @@ int model_mutation_list_parts(const struct model_mutation *all, size_t count,
 
     bool is_sorted = true;
     for (size_t n = 1; is_sorted && n < out->row_count; n++)
-        is_sorted = compare_ckeys(&out->rows[n - 1], &out->rows[n]) <= 0;
+        is_sorted = model_mutation_compare_row_parts(&out->rows[n - 1], &out->rows[n]) <= 0;
     if (!is_sorted)
-        qsort(out->rows, out->row_count, sizeof *out->rows, compare_ckeys);
+        qsort(out->rows, out->row_count, sizeof *out->rows, model_mutation_compare_row_parts);
     return BASE_OK;
 }
 

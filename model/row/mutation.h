@@ -44,6 +44,13 @@ struct model_mutation {
 /* Decodes one mutation and advances the reader past it. Returns false if its structure is
  * malformed. model_mutation_check() also validates the rows. */
 BASE_MUST bool model_mutation_decode(struct base_reader *in, struct model_mutation *m);
+/* Works like model_mutation_decode() for a mutation that this process has encoded or has already
+ * validated. Asserts that it is well-formed. */
+static inline void model_mutation_decode_valid(struct base_reader *in, struct model_mutation *m)
+{
+    const bool is_decoded = model_mutation_decode(in, m);
+    BASE_ASSERT(is_decoded);
+}
 BASE_MUST bool model_mutation_next_range(struct base_reader *ranges,
                                          struct model_range_deletion *out);
 BASE_MUST bool model_mutation_next_row(struct base_reader *rows, struct base_slice *ckey,
@@ -67,6 +74,8 @@ BASE_MUST int model_mutation_put_row(struct base_buf *out, struct base_uuid tabl
 struct model_mutation_row_part {
     struct base_slice ckey, row;
 };
+/* Orders two struct model_mutation_row_part by clustering key, for qsort(). */
+int model_mutation_compare_row_parts(const void *a, const void *b);
 /* Appends a mutation built from its parts. `ranges` and `rows` may be empty, and `rows` must be
  * strictly ascending by ckey. Fails with NOMEM or LIMIT, leaving `out` unchanged. */
 BASE_MUST int model_mutation_put(struct base_buf *out, struct base_uuid table_id,

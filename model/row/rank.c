@@ -33,15 +33,14 @@ static int get_clustering_value(const struct model_table *table, size_t position
 static int get_cell_value(uint32_t column, struct base_slice encoded, struct base_slice *value,
                           bool *is_present)
 {
-    struct model_row row;
+    struct model_cells cells;
     struct model_cell cell;
     int more;
     *is_present = false;
     if (!encoded.len)
         return BASE_OK;
-    if (!model_row_decode(encoded, &row))
+    if (!model_cells_open(encoded, &cells))
         return BASE_E_CORRUPT;
-    struct model_cells cells = model_cells_begin(&row);
     do
         more = model_cells_next(&cells, &cell);
     while (more > 0 && cell.column < column);

@@ -8,6 +8,8 @@
  *     also bounds the keys in `returned`, within a small factor. */
 #include "model/row/ranking.h"
 
+#include "model/type/key.h"
+
 enum { GROWTH = 8, CONTINUED_APPROXIMATE_ROWS_MAX = 1280 };
 #define BUFFER_BYTES_MAX ((size_t)1 << 31)
 
@@ -48,9 +50,7 @@ bool model_ranking_next(struct model_ranking *r, struct model_live_row *row)
 /* Replaces the contents of r->scratch with the row's primary key. */
 static int copy_primary_key(struct model_ranking *r, const struct model_live_row *row)
 {
-    base_buf_reset(&r->scratch);
-    BASE_TRY(base_buf_put_slice(&r->scratch, row->pkey));
-    return base_buf_put_slice(&r->scratch, row->ckey);
+    return model_row_key_set(&r->scratch, row->pkey, row->ckey);
 }
 
 static int remember_returned_rows(struct model_ranking *r)
@@ -61,8 +61,7 @@ static int remember_returned_rows(struct model_ranking *r)
             continue;
         BASE_TRY(copy_primary_key(r, &entry->row));
         BASE_TRY(model_top_add(&r->returned, base_buf_view(&r->scratch), NULL));
-        base_buf_reset(&r->last);
-        BASE_TRY(base_buf_put_slice(&r->last, entry->key));
+        BASE_TRY(base_buf_set(&r->last, entry->key));
     }
     model_top_sort(&r->returned);
     return BASE_OK;

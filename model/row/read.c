@@ -328,18 +328,17 @@ static int evaluate_element(struct model_rows_filter *f, const struct model_cell
 /* Evaluates a filter on a regular or static column of the encoded row, which may be empty. */
 static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded, bool *holds)
 {
-    struct model_row row;
+    struct model_cells it;
     struct model_cell cell;
     int more;
     *holds = false;
 
     if (encoded.len == 0)
         return BASE_OK;
-    if (!model_row_decode(encoded, &row))
+    if (!model_cells_open(encoded, &it))
         return BASE_E_CORRUPT;
 
     bool multicell = model_type_is_multicell(f->column->type);
-    struct model_cells it = model_cells_begin(&row);
     while ((more = model_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
         if (cell.column != f->column->id || !model_cell_is_live(&cell))
             continue;
@@ -752,8 +751,7 @@ int model_rows_test_value(struct model_rows *rows, size_t index, struct base_sli
 void model_rows_close(struct model_rows *rows)
 {
     free_filters(rows);
-    if (rows->source)
-        rows->source->ops->close(rows->source);
+    model_source_close(rows->source);
     base_buf_fini(&rows->scratch);
     base_buf_fini(&rows->last);
     base_buf_fini(&rows->last_static);

@@ -188,6 +188,16 @@ static inline struct model_cells model_cells_begin(const struct model_row *row)
 {
     return (struct model_cells){base_reader(row->cells), row->row_ts, 0};
 }
+/* Decodes the header of an encoded row and starts iterating over its cells. Returns false if the
+ * header is corrupt. */
+BASE_MUST static inline bool model_cells_open(struct base_slice encoded, struct model_cells *it)
+{
+    struct model_row row;
+    if (!model_row_decode(encoded, &row))
+        return false;
+    *it = model_cells_begin(&row);
+    return true;
+}
 /* Decodes the next cell if it is "plain": it has no flags, and thus the row's timestamp, and its
  * varints have one byte each. Its column is then it->column. Returns false without moving at any
  * other cell and at the end. */
@@ -214,6 +224,13 @@ static inline int model_cells_next(struct model_cells *it, struct model_cell *ce
         return model_cells_next_slow(it, cell);
     *cell = (struct model_cell){.column = it->column, .ts = it->row_ts, .value = value};
     return 1;
+}
+/* Returns true if the row begins with a view liveness cell (MODEL_COLUMN_VIEW_LIVENESS). */
+static inline bool model_row_has_view_liveness(const struct model_row *row)
+{
+    struct model_cells cells = model_cells_begin(row);
+    struct model_cell first;
+    return model_cells_next(&cells, &first) > 0 && first.column == MODEL_COLUMN_VIEW_LIVENESS;
 }
 /* Starts iterating over the cells of a row whose only flag is LIVENESS, the most common case,
  * without decoding its header. Returns false for other rows, which need model_row_decode(). */

@@ -8,13 +8,12 @@
 void model_transaction_close_rows(struct model_transaction *t)
 {
     for (size_t i = 0; i < t->read_count; i++) {
-        if (t->reads[i].rows)
-            t->reads[i].rows->ops->close(t->reads[i].rows);
+        model_source_close(t->reads[i].rows);
         t->reads[i].rows = NULL;
     }
 }
 
-static int compare_partitions(const void *a, const void *b)
+int model_transaction_compare_partitions(const void *a, const void *b)
 {
     const struct model_transaction_partition *x = a, *y = b;
     int c = memcmp(x->table_id.bytes, y->table_id.bytes, sizeof x->table_id.bytes);
@@ -25,9 +24,9 @@ size_t model_transaction_sort_partitions(struct model_transaction_partition *all
 {
     size_t kept = 0;
     if (count)
-        qsort(all, count, sizeof *all, compare_partitions);
+        qsort(all, count, sizeof *all, model_transaction_compare_partitions);
     for (size_t i = 0; i < count; i++)
-        if (kept == 0 || compare_partitions(&all[i], &all[kept - 1]) != 0)
+        if (kept == 0 || model_transaction_compare_partitions(&all[i], &all[kept - 1]) != 0)
             all[kept++] = all[i];
     return kept;
 }
@@ -35,5 +34,6 @@ size_t model_transaction_sort_partitions(struct model_transaction_partition *all
 bool model_transaction_contains(const struct model_transaction_partition *all, size_t count,
                                 struct model_transaction_partition partition)
 {
-    return count && bsearch(&partition, all, count, sizeof *all, compare_partitions);
+    return count &&
+           bsearch(&partition, all, count, sizeof *all, model_transaction_compare_partitions);
 }

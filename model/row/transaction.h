@@ -7,7 +7,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct model_read;
 struct model_source;
 struct model_table;
@@ -65,6 +64,8 @@ struct model_transaction {
 
 /* Closes the `rows` sources that the transaction still owns. */
 void model_transaction_close_rows(struct model_transaction *t);
+/* Orders two struct model_transaction_partition by table id and key, for qsort() and bsearch(). */
+int model_transaction_compare_partitions(const void *a, const void *b);
 /* Sorts partitions and removes duplicates, for use as `partitions`. Returns the new count. */
 size_t model_transaction_sort_partitions(struct model_transaction_partition *all, size_t count);
 /* Returns true if the result of model_transaction_sort_partitions contains the partition. */

@@ -129,11 +129,6 @@ struct model_compaction model_compaction_get_defaults(enum model_strategy strate
     };
 }
 
-const char *model_strategy_get_name(enum model_strategy strategy)
-{
-    return strategy_names[strategy];
-}
-
 /* Numbers. */
 
 static struct base_slice trim_spaces(struct base_slice text)

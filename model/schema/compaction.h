@@ -63,8 +63,6 @@ struct model_compaction {
 
 /* Returns the default options of a strategy. */
 struct model_compaction model_compaction_get_defaults(enum model_strategy strategy);
-/* Returns the strategy's class name without the Java package. */
-const char *model_strategy_get_name(enum model_strategy strategy);
 /* Parses the map of a statement, whose `class` has no Java package. Returns CONFIG if Cassandra
  * refuses a name or a value; *out is then unspecified. */
 BASE_MUST int model_compaction_parse(const struct model_options *map, struct model_compaction *out,

@@ -17,11 +17,6 @@ const struct model_table_option *modeli_find_option_at(unsigned slot)
     return NULL;
 }
 
-static void put_uuid(struct base_buf *out, struct base_uuid id)
-{
-    base_buf_add(out, id.bytes, sizeof id.bytes);
-}
-
 static void put_double(struct base_buf *out, double v)
 {
     uint64_t bits;
@@ -219,7 +214,7 @@ static void put_view(struct base_buf *out, const struct model_view *view, enum m
     base_buf_add_u8(out, view != NULL);
     if (!view)
         return;
-    put_uuid(out, view->table_id);
+    base_buf_add_uuid(out, view->table_id);
     base_buf_add_u8(out, view->all_columns);
     base_buf_add_varint(out, view->condition_count);
     for (size_t i = 0; i < view->condition_count; i++) {
@@ -235,7 +230,7 @@ static void put_view(struct base_buf *out, const struct model_view *view, enum m
 static void put_table(struct base_buf *out, const struct model_table *table,
                       enum modeli_format format)
 {
-    put_uuid(out, table->id);
+    base_buf_add_uuid(out, table->id);
     base_buf_add_bytes(out, table->keyspace);
     base_buf_add_bytes(out, table->name);
     base_buf_add_varint(out, table->next_column_id);
@@ -288,7 +283,7 @@ static void put_keyspace_options(struct base_buf *out, const struct model_keyspa
                     (uint8_t)((ks->durable_writes ? KEYSPACE_DURABLE : 0u) |
                               (ks->grows ? KEYSPACE_GROWS : 0u) | (has_id ? KEYSPACE_HAS_ID : 0u)));
     if (has_id)
-        put_uuid(out, ks->id);
+        base_buf_add_uuid(out, ks->id);
     put_options(out, &ks->replication);
     if (format >= FORMAT_ATTRIBUTES)
         put_annotation(out, ks->annotation);
@@ -318,7 +313,7 @@ int model_change_encode(const struct model_change *change, struct base_buf *out)
     /* The version is twice the format if a proposal id follows, and one less otherwise. */
     base_buf_add_u8(out, (uint8_t)(2 * (unsigned)format - !has_proposal_id));
     if (has_proposal_id)
-        put_uuid(out, change->proposal);
+        base_buf_add_uuid(out, change->proposal);
 
     base_buf_add_u8(out, (uint8_t)change->kind);
     base_buf_add_varint(out, change->expected_epoch);
@@ -339,11 +334,11 @@ int model_change_encode(const struct model_change *change, struct base_buf *out)
         put_table(out, change->table_new, format);
         break;
     case MODEL_CHANGE_TABLE_TRUNCATE:
-        put_uuid(out, change->table_id);
+        base_buf_add_uuid(out, change->table_id);
         base_buf_add_varint(out, base_zigzag(change->time_us));
         break;
     case MODEL_CHANGE_TABLE_DROP:
-        put_uuid(out, change->table_id);
+        base_buf_add_uuid(out, change->table_id);
         break;
     case MODEL_CHANGE_TOPOLOGY:
         base_buf_add_bytes(out, change->topology);

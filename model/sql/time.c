@@ -28,7 +28,7 @@ static int64_t get_excess_ns(const struct model_sql_value *in)
     const uint8_t *digit = memchr(in->bytes.data, '.', in->bytes.len);
     const uint8_t *end = in->bytes.data + in->bytes.len;
     int64_t ns = 0;
-    for (int64_t unit_ns = 100000000; digit && ++digit < end && modeli_is_digit(*digit);
+    for (int64_t unit_ns = 100000000; digit && ++digit < end && base_is_digit(*digit);
          unit_ns /= 10)
         ns += (*digit - '0') * unit_ns;
     return ns % 1000000;

@@ -85,12 +85,10 @@ static int number_get(struct number *n, struct base_slice value)
 /* Appends `n` as a serialized decimal, and may modify it. Returns LIMIT if it is too large. */
 static int number_put(struct number *n, struct base_buf *out)
 {
-    uint8_t scale[4];
     size_t start = out->len;
     if (n->scale < INT32_MIN || n->scale > INT32_MAX)
         return BASE_E_LIMIT;
-    base_put_be32(scale, (uint32_t)(int32_t)n->scale);
-    base_buf_add(out, scale, 4);
+    base_buf_record(out, base_buf_put_be32(out, (uint32_t)(int32_t)n->scale));
     base_buf_record(out, modeli_mpz_put(out, n->unscaled));
     return base_buf_end_or_undo(out, start);
 }

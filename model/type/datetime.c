@@ -101,7 +101,7 @@ static bool accept_char(struct base_reader *c, char wanted)
 static bool parse_digits(struct base_reader *c, int min, int max, int *out)
 {
     int n = 0, v = 0;
-    for (; n < max && c->next < c->end && modeli_is_digit(*c->next); n++)
+    for (; n < max && c->next < c->end && base_is_digit(*c->next); n++)
         v = v * 10 + (*c->next++ - '0');
     *out = v;
     return n >= min;
@@ -213,7 +213,7 @@ static bool parse_date_time(struct base_slice text, struct date_time *out)
     if (!parse_civil_date(&c, &out->days))
         return false;
     if (c.next < c.end && (*c.next == 'T' || *c.next == 't' ||
-                           (*c.next == ' ' && c.end - c.next > 1 && modeli_is_digit(c.next[1])))) {
+                           (*c.next == ' ' && c.end - c.next > 1 && base_is_digit(c.next[1])))) {
         c.next++;
         if (!parse_time_of_day(&c, &out->ns))
             return false;
@@ -351,7 +351,7 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
         size_t start = parts ? i + 1 : 0, end = start;
         if (parts && (i >= text->len || text->data[i] != ':'))
             break;
-        while (end < text->len && end - start < 2 && modeli_is_digit(text->data[end]))
+        while (end < text->len && end - start < 2 && base_is_digit(text->data[end]))
             end++;
         if (end == start)
             return false;
@@ -365,7 +365,7 @@ static bool consume_padded_time(struct base_slice *text, bool short_form, struct
 
     if (parts == 3 && i < text->len && text->data[i] == '.') {
         size_t start = i++;
-        while (i < text->len && i - start < 10 && modeli_is_digit(text->data[i]))
+        while (i < text->len && i - start < 10 && base_is_digit(text->data[i]))
             i++;
         if (rc == BASE_OK)
             rc = base_buf_put(padded, text->data + start, i - start);
@@ -412,7 +412,7 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
 
     struct base_buf padded = base_buf_fixed(bytes, sizeof bytes);
     size_t day = text.len && (text.data[0] == '-' || text.data[0] == '+'), start = out->len;
-    while (day < text.len && modeli_is_digit(text.data[day]))
+    while (day < text.len && base_is_digit(text.data[day]))
         day++;
     day += 6; /* -mm-dd */
     if (text.len < day || !is_date_form(base_slice(text.data, day)))
@@ -424,7 +424,7 @@ static int timestamp_from_cql(const struct modeli_kind *kind, struct base_slice 
 
     bool is_end_of_day = false;
     if (text.len > 1 &&
-        (text.data[0] == 'T' || (text.data[0] == ' ' && modeli_is_digit(text.data[1])))) {
+        (text.data[0] == 'T' || (text.data[0] == ' ' && base_is_digit(text.data[1])))) {
         text = base_slice(text.data + 1, text.len - 1);
         if (base_buf_put_u8(&padded, 'T') != BASE_OK || !consume_padded_time(&text, true, &padded))
             return BASE_E_INVALID;

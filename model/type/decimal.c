@@ -77,10 +77,8 @@ static int decimal_init(struct decimal *d, struct base_slice value)
 static int put_scaled(struct base_buf *out, int32_t scale, const struct modeli_number *unscaled)
 {
     const size_t start = out->len;
-    uint8_t bytes[4];
     bool exact;
-    base_put_be32(bytes, (uint32_t)scale);
-    base_buf_add(out, bytes, 4);
+    base_buf_record(out, base_buf_put_be32(out, (uint32_t)scale));
     base_buf_record(out, modeli_varint_put_number(out, unscaled, &exact));
     return base_buf_end_or_undo(out, start);
 }

@@ -107,7 +107,7 @@ static bool consume_number(struct base_slice *text, uint64_t *count)
 {
     size_t n = 0;
     *count = 0;
-    for (; n < text->len && modeli_is_digit(text->data[n]); n++)
+    for (; n < text->len && base_is_digit(text->data[n]); n++)
         if (__builtin_mul_overflow(*count, 10u, count) ||
             __builtin_add_overflow(*count, (uint64_t)(text->data[n] - '0'), count))
             return false;
@@ -126,7 +126,7 @@ static bool parse_units(struct base_slice text, uint64_t *sum)
         if (!consume_number(&text, &count))
             return false;
 
-        while (n < text.len && !modeli_is_digit(text.data[n]))
+        while (n < text.len && !base_is_digit(text.data[n]))
             n++;
         struct base_slice name = base_slice(text.data, n);
         while (next < BASE_COUNT(units) &&
@@ -193,7 +193,7 @@ static bool parse_iso_alternative(struct base_slice text, uint64_t *sum)
             if ((text.data[i] & (shape[i] == 'T' ? 0xDF : 0xFF)) != (uint8_t)shape[i])
                 return false;
             field++;
-        } else if (!modeli_is_digit(text.data[i])) {
+        } else if (!base_is_digit(text.data[i])) {
             return false;
         } else {
             v[field] = v[field] * 10 + (uint64_t)(text.data[i] - '0');

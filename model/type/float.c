@@ -19,20 +19,16 @@
 
 int model_double_put(double v, struct base_buf *out)
 {
-    uint8_t bytes[8];
     uint64_t bits;
     memcpy(&bits, &v, 8);
-    base_put_be64(bytes, v != v ? NAN64 : bits);
-    return base_buf_put(out, bytes, 8);
+    return base_buf_put_be64(out, v != v ? NAN64 : bits);
 }
 
 int model_float_put(float v, struct base_buf *out)
 {
-    uint8_t bytes[4];
     uint32_t bits;
     memcpy(&bits, &v, 4);
-    base_put_be32(bytes, v != v ? NAN32 : bits);
-    return base_buf_put(out, bytes, 4);
+    return base_buf_put_be32(out, v != v ? NAN32 : bits);
 }
 
 double model_double_get(struct base_slice value)

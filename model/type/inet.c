@@ -45,7 +45,7 @@ static bool parse_legacy_ipv4(struct base_slice text, uint8_t address[4])
 
     for (size_t i = 0; count < 4; i++) {
         size_t start = i;
-        for (parts[count] = 0; i < text.len && modeli_is_digit(text.data[i]) && i - start < 10; i++)
+        for (parts[count] = 0; i < text.len && base_is_digit(text.data[i]) && i - start < 10; i++)
             parts[count] = parts[count] * 10 + (uint64_t)(text.data[i] - '0');
         if (i == start)
             return false;

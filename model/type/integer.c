@@ -138,7 +138,7 @@ static int boolean_from_cql(const struct modeli_kind *kind, struct base_slice te
 {
     if (text.len == 0)
         return base_buf_put_u8(out, 0);
-    return modeli_is_digit(text.data[0]) ? BASE_E_INVALID : boolean_from_text(kind, text, out);
+    return base_is_digit(text.data[0]) ? BASE_E_INVALID : boolean_from_text(kind, text, out);
 }
 
 static int boolean_to_text(struct base_slice value, struct base_buf *out)

@@ -110,6 +110,18 @@ static inline bool model_ckey_is_valid(struct base_slice ckey, bool is_row)
     const uint8_t end = ckey.data[ckey.len - 1];
     return is_row ? end == MODEL_KEY_AT : end == MODEL_KEY_BEFORE || end == MODEL_KEY_AFTER;
 }
+/* Replaces the contents of `out` with a partition key followed by a clustering key. */
+BASE_MUST static inline int model_row_key_set(struct base_buf *out, struct base_slice pkey,
+                                              struct base_slice ckey)
+{
+    BASE_TRY(base_buf_set(out, pkey));
+    return base_buf_put_slice(out, ckey);
+}
+/* Returns the number of tokens in the range (after, upto]. */
+static inline uint64_t model_count_tokens(int64_t after, int64_t upto)
+{
+    return (uint64_t)upto - (uint64_t)after;
+}
 /* Appends the position byte that ends a ckey. */
 BASE_MUST static inline int model_ckey_end(enum model_key_byte position, struct base_buf *out)
 {

@@ -144,8 +144,6 @@ static inline int modeli_explain(const struct model_type *type, int rc, struct b
     return BASE_LIKELY(rc == BASE_OK) ? rc : modeli_report_error(type, rc, err);
 }
 
-/* Appends `text` between two `quote` characters, and doubles those inside it. */
-BASE_MUST int modeli_put_quoted(struct base_buf *out, uint8_t quote, struct base_slice text);
 /* Appends a CQL identifier, quoted if necessary. */
 BASE_MUST int modeli_put_identifier(struct base_buf *out, struct base_slice name);
 
@@ -172,13 +170,9 @@ static inline bool modeli_has_upper(struct base_slice name)
             return true;
     return false;
 }
-static inline bool modeli_is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
 static inline bool modeli_is_identifier_char(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || modeli_is_digit(c) || c == '_';
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || base_is_digit(c) || c == '_';
 }
 
 /* Writes `value` with each 00 escaped as 00 FF, followed by the terminator 00 01. `p` must have

@@ -18,7 +18,7 @@
 static struct base_slice consume_digits(struct base_slice text, size_t *at)
 {
     size_t start = *at;
-    while (*at < text.len && modeli_is_digit(text.data[*at]))
+    while (*at < text.len && base_is_digit(text.data[*at]))
         ++*at;
     return base_slice(text.data + start, *at - start);
 }

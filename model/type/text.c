@@ -5,18 +5,13 @@
 
 #include <stdio.h>
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || (c >= '\t' && c <= '\r');
-}
-
 struct base_slice modeli_trim(struct base_slice text)
 {
-    while (text.len && is_blank(text.data[0])) {
+    while (text.len && base_is_blank(text.data[0])) {
         text.data++;
         text.len--;
     }
-    while (text.len && is_blank(text.data[text.len - 1]))
+    while (text.len && base_is_blank(text.data[text.len - 1]))
         text.len--;
     return text;
 }

@@ -82,7 +82,7 @@ static bool is_reserved(struct base_slice name)
     return false;
 }
 
-int modeli_put_quoted(struct base_buf *out, uint8_t quote, struct base_slice text)
+int model_put_in_quotes(struct base_buf *out, uint8_t quote, struct base_slice text)
 {
     BASE_TRY(base_buf_put_u8(out, quote));
     while (text.len) {
@@ -98,7 +98,7 @@ int modeli_put_quoted(struct base_buf *out, uint8_t quote, struct base_slice tex
 
 int model_put_quoted(struct base_buf *out, struct base_slice name)
 {
-    return modeli_put_quoted(out, '"', name);
+    return model_put_in_quotes(out, '"', name);
 }
 
 int modeli_put_identifier(struct base_buf *out, struct base_slice name)
@@ -106,7 +106,7 @@ int modeli_put_identifier(struct base_buf *out, struct base_slice name)
     bool plain = name.len > 0 && name.data[0] >= 'a' && name.data[0] <= 'z';
     for (size_t i = 0; plain && i < name.len; i++) {
         uint8_t c = name.data[i];
-        plain = (c >= 'a' && c <= 'z') || modeli_is_digit(c) || c == '_';
+        plain = (c >= 'a' && c <= 'z') || base_is_digit(c) || c == '_';
     }
     if (plain && !is_reserved(name))
         return base_buf_put_slice(out, name);

@@ -186,6 +186,8 @@ BASE_MUST int model_type_parse(struct base_arena *arena, struct base_slice text,
                                const struct model_type_resolver *resolver,
                                const struct model_type **out, struct base_err *err);
 #define MODEL_VECTOR_DIMENSION_MAX (1 << 24)
+/* Appends `text` between two `quote` characters, and doubles those inside it. */
+BASE_MUST int model_put_in_quotes(struct base_buf *out, uint8_t quote, struct base_slice text);
 /* Appends an identifier in double quotes, valid in both CQL and SQL. */
 BASE_MUST int model_put_quoted(struct base_buf *out, struct base_slice name);
 /* Appends the type's CQL name as used in messages: in lower case, with ", " between parameters,

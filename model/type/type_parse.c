@@ -120,7 +120,7 @@ static int parse_dimension(struct parser *p, uint32_t *out)
     skip_whitespace(p);
     uint32_t v = 0;
     size_t start = p->at;
-    for (; p->at < p->text.len && modeli_is_digit(p->text.data[p->at]) &&
+    for (; p->at < p->text.len && base_is_digit(p->text.data[p->at]) &&
            v <= MODEL_VECTOR_DIMENSION_MAX;
          p->at++)
         v = v * 10 + (uint32_t)(p->text.data[p->at] - '0');

@@ -37,10 +37,8 @@ static int from_text(const struct modeli_kind *kind, struct base_slice text, str
 static int to_text(struct base_slice value, struct base_buf *out)
 {
     struct base_uuid id;
-    char text[37];
     memcpy(id.bytes, value.data, 16);
-    base_uuid_print(id, text);
-    return base_buf_put(out, text, 36);
+    return base_buf_put(out, base_uuid_text(id).text, 36);
 }
 
 /* Appends a test UUID of the given version, made from the random words `a` and `b`. */

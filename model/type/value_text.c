@@ -128,7 +128,7 @@ static int put_literal(const struct model_type *type, struct base_slice value, b
         return modeli_scalar_to_text(type, value, out);
     if (model_type_is_textual(type))
         return model_value_validate(type, value, NULL) == BASE_OK
-                   ? modeli_put_quoted(out, '\'', value)
+                   ? model_put_in_quotes(out, '\'', value)
                    : BASE_E_CORRUPT;
     BASE_TRY(base_buf_put_u8(out, '\''));
     BASE_TRY(modeli_scalar_to_text(type, value, out));

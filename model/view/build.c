@@ -46,8 +46,7 @@ static int copy_key(struct base_buf *to, struct base_slice bytes, size_t len_max
 {
     if (!to->data)
         base_buf_init(to, len_max);
-    base_buf_reset(to);
-    return base_buf_put_slice(to, bytes);
+    return base_buf_set(to, bytes);
 }
 
 /* Appends the view mutations for the rows of one partition. If the output reaches `size_bytes` or

@@ -265,10 +265,9 @@ static bool is_dropped_cell(const struct change *c, const struct model_cell *cel
 /* Finds the moving column's cell in an encoded row. Returns false if there is none. */
 static bool find_moving_cell(const struct change *c, struct base_slice row, struct model_cell *out)
 {
-    struct model_row head;
-    if (!row.len || !model_row_decode(row, &head))
+    struct model_cells it;
+    if (!row.len || !model_cells_open(row, &it))
         return false;
-    struct model_cells it = model_cells_begin(&head);
     while (model_cells_next(&it, out) > 0)
         if (out->column == c->moving->id)
             return !is_dropped_cell(c, out);
@@ -610,12 +609,11 @@ static int mark_written_columns(struct change *c)
         return report_no_memory(c);
 
     for (size_t i = 0; i < c->input->written_count; i++) {
-        struct model_row head;
+        struct model_cells it;
         struct model_cell cell;
-        if (!model_row_decode(c->input->written[i], &head))
+        if (!model_cells_open(c->input->written[i], &it))
             return report_corrupt(c);
 
-        struct model_cells it = model_cells_begin(&head);
         while (model_cells_next(&it, &cell) > 0) {
             const struct model_column *column =
                 model_table_column_by_id(c->writer->table, cell.column);

@@ -12,13 +12,6 @@
 #include "model/row/merge.h"
 #include "node/core/parts.h"
 
-struct model_filter;
-struct model_index;
-struct model_live_row;
-struct model_read;
-struct model_write;
-struct cql_exec;
-struct cql_prepared;
 struct lsm_spill;
 struct node_relay_call;
 struct nodei_recorder;

@@ -516,8 +516,7 @@ static void page_done(struct repl_read *read)
 {
     struct cluster_pages *p = BASE_CONTAINER(read, struct cluster_pages, read);
     if (!read->more && read->page.len <= LAST_PAGE_BYTES) {
-        base_buf_reset(&p->last);
-        if (base_buf_put_slice(&p->last, read->page) == BASE_OK) {
+        if (base_buf_set(&p->last, read->page) == BASE_OK) {
             repl_read_close(p->cluster->repl, read);
             read->page = base_buf_view(&p->last);
             p->is_closed_by_loop = true;
@@ -598,8 +597,7 @@ static int request_page(struct node_pages *pages, struct base_err *err)
  * nothing if memory is exhausted. */
 static void fetch_ahead(struct cluster_pages *p, struct base_slice *page)
 {
-    base_buf_reset(&p->current);
-    if (base_buf_put_slice(&p->current, *page) != BASE_OK)
+    if (base_buf_set(&p->current, *page) != BASE_OK)
         return;
     *page = base_buf_view(&p->current);
     p->is_fetching_ahead = true;
@@ -881,10 +879,9 @@ static int call_logs_once(struct node_session *session, struct node_log_call *ca
         const struct repl_log_call *call = &batch->calls[i].call;
         calls[i].rc = call->rc;
         epoch = call->epoch > epoch ? call->epoch : epoch;
-        base_buf_reset(calls[i].response);
-        if (base_buf_put_slice(calls[i].response, call->rc == BASE_OK
-                                                      ? base_buf_view(call->response)
-                                                      : base_slice_str(call->err.text)) != BASE_OK)
+        if (base_buf_set(calls[i].response, call->rc == BASE_OK
+                                                ? base_buf_view(call->response)
+                                                : base_slice_str(call->err.text)) != BASE_OK)
             rc = base_err_no_memory(err, NULL);
     }
 

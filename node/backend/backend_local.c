@@ -324,8 +324,7 @@ static int read_counters(struct counter_write *c, const struct model_table *tabl
         }
         node_leave_store(c->session);
     }
-    if (results)
-        results->ops->close(results);
+    model_source_close(results);
     return rc;
 }
 
@@ -383,8 +382,7 @@ static int write_counters(struct node_session *session, const struct node_write_
     int rc = spec->mutation_count > 1 && !c.results ? base_err_no_memory(err, "counters") : BASE_OK;
 
     while (rc == BASE_OK && base_reader_left(&in)) {
-        bool read = model_mutation_decode(&in, &m);
-        BASE_ASSERT(read); /* nodei_commit_init() has already decoded it */
+        model_mutation_decode_valid(&in, &m); /* nodei_commit_init() has already decoded it */
         rc = apply_counter_update(&c, &m);
     }
 
@@ -588,8 +586,7 @@ static int open_store_read(struct node_session *session, const struct model_tabl
         rc = nodei_store_enter(session, err);
     if (rc != BASE_OK) {
         lsm_read_snapshot_release(snapshot);
-        if (own)
-            own->ops->close(own);
+        model_source_close(own);
         return rc;
     }
 

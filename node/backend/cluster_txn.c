@@ -19,7 +19,6 @@
 #include "replication/replication.h"
 
 #include <semaphore.h>
-#include <unistd.h>
 
 /* Replaces the outcome of a write that raced with DROP TABLE by INVALID. Such a write can fail in
  * many ways, depending on which node learned of the drop first. INVALID is what the client would

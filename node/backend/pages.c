@@ -18,8 +18,7 @@
 
 static void drop_page(struct node_pages *pages)
 {
-    if (pages->page)
-        pages->page->ops->close(pages->page);
+    model_source_close(pages->page);
     pages->page = NULL;
     pages->bytes.len = 0;
     pages->is_early = false;
@@ -244,8 +243,7 @@ void nodei_group_note_result(struct nodei_read_group *group, struct base_uuid ta
 void nodei_stream_fini(struct node_stream *stream)
 {
     struct node_pages *pages = stream->pages;
-    if (stream->source)
-        stream->source->ops->close(stream->source);
+    model_source_close(stream->source);
     *stream = (struct node_stream){0};
     if (!pages)
         return;
@@ -303,8 +301,7 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
         return open_merge(stream, cmd, own, err);
     }
 
-    if (own)
-        own->ops->close(own);
+    model_source_close(own);
     return rc;
 }
 
@@ -380,6 +377,5 @@ int nodei_remote_read_advance(struct nodei_remote_read *r, const struct model_pa
 void nodei_remote_read_trim(struct nodei_remote_read *r, size_t size_max)
 {
     for (size_t i = 0; i < BASE_COUNT(r->responses); i++)
-        if (r->responses[i].cap > size_max)
-            base_buf_fini(&r->responses[i]);
+        base_buf_free_if_large(&r->responses[i], size_max);
 }

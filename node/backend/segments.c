@@ -52,11 +52,6 @@ static struct segment *get_segment(struct nodei_segments *s, size_t i)
     return &s->queue[(s->first + i) % NODEI_SEGMENTS_MAX];
 }
 
-static double count_tokens(int64_t after, int64_t upto)
-{
-    return (double)((uint64_t)upto - (uint64_t)after);
-}
-
 static bool has_rest(const struct nodei_segments *s)
 {
     return s->rest.token_after < s->rest.token_upto;
@@ -89,7 +84,7 @@ struct nodei_segments *nodei_segments_new(struct node_pages *whole)
     s->count = has_partition;
     s->window = 2;
     s->window_max = whole->segments_max;
-    s->sample_tokens = 1 + count_tokens(cmd->token_after, s->rest.token_after);
+    s->sample_tokens = 1 + (double)model_count_tokens(cmd->token_after, s->rest.token_after);
     s->sample_bytes = (double)whole->bytes.len;
     s->page_bytes = s->sample_bytes * NODEI_SEGMENT_PAGE_ROWS / NODEI_FIRST_PAGE_ROWS;
     BASE_ASSERT(s->window_max > 0 && s->window_max <= NODEI_SEGMENTS_MAX);
@@ -107,7 +102,7 @@ static void queue_segment(struct nodei_segments *s)
 
     struct segment *segment = get_segment(s, s->count++);
     *segment = (struct segment){.cmd = s->rest};
-    if (width < count_tokens(s->rest.token_after, s->rest.token_upto))
+    if (width < (double)model_count_tokens(s->rest.token_after, s->rest.token_upto))
         segment->cmd.token_upto = (int64_t)((uint64_t)s->rest.token_after + (uint64_t)width);
 
     s->rest.token_after = segment->cmd.token_upto;
@@ -141,8 +136,9 @@ static void finish_segment(struct nodei_segments *s)
 {
     struct segment *segment = get_segment(s, 0);
     if (!segment->cmd.pkey.len) {
-        s->sample_tokens = s->sample_tokens * DECAY +
-                           count_tokens(segment->cmd.token_after, segment->cmd.token_upto);
+        s->sample_tokens =
+            s->sample_tokens * DECAY +
+            (double)model_count_tokens(segment->cmd.token_after, segment->cmd.token_upto);
         s->sample_bytes = s->sample_bytes * DECAY + fmin(segment->bytes, PAGE_BYTES_MAX);
     }
 

@@ -81,8 +81,7 @@ static void clear_buffer(struct node_session *session, size_t keep_bytes)
     release_first_write(txn);
     txn->given_count = 0;
     txn->tally = (struct node_write_totals){0};
-    if (txn->buf.cap > keep_bytes)
-        base_buf_fini(&txn->buf);
+    base_buf_free_if_large(&txn->buf, keep_bytes);
     base_buf_reset(&txn->buf);
     for (size_t i = 0; i < txn->savepoint_count; i++)
         txn->savepoints[i] = (struct nodei_savepoint){.level = txn->savepoints[i].level,
@@ -333,8 +332,7 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
                                      txn->buf.data + txn->buf.len};
         const uint8_t *from = reader.next;
         struct model_mutation mutation;
-        bool decoded = model_mutation_decode(&reader, &mutation);
-        BASE_ASSERT(decoded); /* our own encoding */
+        model_mutation_decode_valid(&reader, &mutation); /* our own encoding */
         size_t len = (size_t)(reader.next - from);
         BASE_TRY(lsm_overlay_apply(txn->overlay, base_slice(from, len), err));
         txn->overlay_upto += len;

@@ -62,13 +62,6 @@ struct lookup {
 
 /* Keys and windows. */
 
-static int set_key(struct base_buf *key, struct base_slice pkey, struct base_slice ckey)
-{
-    base_buf_reset(key);
-    BASE_TRY(base_buf_put_slice(key, pkey));
-    return base_buf_put_slice(key, ckey);
-}
-
 static struct base_slice get_pkey(struct base_slice key)
 {
     return base_slice(key.data, key.len ? model_pkey_len(key) : 0);
@@ -87,9 +80,10 @@ static bool is_past_window(const struct lookup *l, struct base_slice key)
 /* Ends the window at a key of l->written, unless it ends earlier. */
 static int end_window(struct lookup *l, struct base_slice key)
 {
-    BASE_TRY(set_key(&l->scratch, key, base_slice("\xff", get_pkey(key).len == key.len)));
+    BASE_TRY(model_row_key_set(&l->scratch, key, base_slice("\xff", get_pkey(key).len == key.len)));
     const struct base_slice last = base_buf_view(&l->scratch);
-    return is_past_window(l, last) ? BASE_OK : set_key(&l->last, last, (struct base_slice){0});
+    return is_past_window(l, last) ? BASE_OK
+                                   : model_row_key_set(&l->last, last, (struct base_slice){0});
 }
 
 /* Adds the key of a write to l->written, unless the command or an earlier window excludes it. */
@@ -105,7 +99,7 @@ static int add_written_key(struct lookup *l, struct base_slice key, bool *is_add
     if (ckey.len) {
         *is_added &= model_slices_contain(&cmd->slices, ckey) && !is_before_window(l, key);
     } else {
-        BASE_TRY(set_key(&l->scratch, pkey, BASE_SLICE_LIT("\xff")));
+        BASE_TRY(model_row_key_set(&l->scratch, pkey, BASE_SLICE_LIT("\xff")));
         *is_added &= !is_before_window(l, base_buf_view(&l->scratch));
     }
     return *is_added ? model_top_add(&l->written, key, NULL) : BASE_OK;
@@ -140,7 +134,7 @@ static int add_rows(struct lookup *l, struct model_rows *rows, bool is_merged)
     for (uint64_t count = 0;;) {
         struct model_live_row row;
         BASE_TRY(model_rows_next(rows, &row, l->err));
-        BASE_TRY(set_key(&l->key, row.pkey, row.ckey));
+        BASE_TRY(model_row_key_set(&l->key, row.pkey, row.ckey));
         const struct base_slice key = base_buf_view(&l->key);
         if (!key.len || is_past_window(l, key))
             return BASE_OK;
@@ -152,7 +146,7 @@ static int add_rows(struct lookup *l, struct model_rows *rows, bool is_merged)
         const bool is_full =
             ++count >= l->window_rows * (is_merged ? 2 : 1) || l->rows.bytes > ROWS_BYTES_MAX / 2;
         if (is_full && !l->stored.rank)
-            return set_key(&l->last, row.pkey, row.ckey);
+            return model_row_key_set(&l->last, row.pkey, row.ckey);
     }
 }
 
@@ -346,7 +340,7 @@ static int add_matching_writes(struct lookup *l, const struct model_indexer *ind
 static int read_window(struct lookup *l)
 {
     const struct model_indexer *indexer;
-    BASE_TRY(set_key(&l->after, base_buf_view(&l->last), (struct base_slice){0}));
+    BASE_TRY(model_row_key_set(&l->after, base_buf_view(&l->last), (struct base_slice){0}));
     base_buf_reset(&l->last);
     if (l->after.len && !l->cmd->pkey.len)
         l->stored.start_pkey = get_pkey(base_buf_view(&l->after));
@@ -420,7 +414,7 @@ static int count_settled_rows(struct lookup *l, uint64_t *count)
         struct base_slice value;
         BASE_TRY(model_rank_get_value(l->table, column, &entry[0]->row, &l->scratch, &value));
         BASE_TRY(value.data ? model_index_make_term(column->type, value, &l->key)
-                            : set_key(&l->key, NODEI_NULL_TERM, value));
+                            : model_row_key_set(&l->key, NODEI_NULL_TERM, value));
 
         /* The two zeros are tied, although their terms differ. */
         const int order = base_slice_compare(base_buf_view(&l->key), frontier);

@@ -173,8 +173,7 @@ static int write_runs(struct node_session *session, const struct savepoints *sav
         for (; position < end && (size_t)(in.next - start) < txn->buf.len_max / NODEI_SPILL_DIVISOR;
              position++) {
             struct model_mutation m;
-            const bool is_decoded = model_mutation_decode(&in, &m);
-            BASE_ASSERT(is_decoded); /* this process encoded it */
+            model_mutation_decode_valid(&in, &m); /* this process encoded it */
             const size_t index = position - txn->spilled_count;
             BASE_TRY(lsm_spill_stage(txn->spill, &m, index < txn->given_count && txn->given[index],
                                      err));

@@ -267,8 +267,7 @@ static int add_table(struct node_session *session, const struct model_table *tab
 
         BASE_TRY(lsm_spill_read(session->txn.spill, &cmd, &writes, err));
         const int rc = writes ? add_source(session, writes, err) : BASE_OK;
-        if (writes)
-            writes->ops->close(writes);
+        model_source_close(writes);
         BASE_TRY(rc);
     }
     return add_mutations(session, nodei_txn_get_buffer(&session->txn), ix->table_count - 1, err);

@@ -102,8 +102,7 @@ struct writes_by_key {
 
 static void close_partition(struct writes_by_key *w)
 {
-    if (w->writes)
-        w->writes->ops->close(w->writes);
+    model_source_close(w->writes);
     w->writes = NULL;
 }
 

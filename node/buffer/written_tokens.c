@@ -66,8 +66,7 @@ bool nodei_may_have_written(struct node_session *session, struct base_slice pkey
             return true;
         struct base_reader in = {buffer.data + set->upto, buffer.data + buffer.len};
         struct model_mutation m;
-        const bool is_decoded = model_mutation_decode(&in, &m);
-        BASE_ASSERT(is_decoded); /* this process encoded it */
+        model_mutation_decode_valid(&in, &m); /* this process encoded it */
 
         uint64_t *slot = find_slot(set, get_entry(m.pkey));
         set->count += *slot == 0;

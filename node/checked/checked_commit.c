@@ -35,7 +35,6 @@
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
 #include "node/session/protocol.h"
-#include "node/session/session.h"
 #include "node/session/sql_writes.h"
 
 /* One range of an observation. */
@@ -149,8 +148,7 @@ static int list_partitions(struct commit *c, struct base_err *err)
 
     struct base_reader in = base_reader(c->write->spec->mutations);
     for (size_t i = 0; i < count; i++) {
-        const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
-        BASE_ASSERT(is_decoded); /* this process encoded it */
+        model_mutation_decode_valid(&in, &items[i].mutation); /* this process encoded it */
         items[i].has_given_timestamp =
             c->write->is_timestamp_given || (i < given.len && given.data[i]);
     }

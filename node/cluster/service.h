@@ -23,7 +23,6 @@
 
 struct base_degraded;
 struct net_http_request;
-struct repl_repair_report;
 
 struct node_service {
     /* If nonzero, the cluster allocates a zeroed state of this size before `init`, and frees it. */

@@ -456,8 +456,7 @@ static int writer_init(struct nodei_writer *writer, struct node *node, struct ba
 
 static void writer_fini(struct nodei_writer *writer)
 {
-    if (writer->spare)
-        writer->spare->ops->close(writer->spare);
+    model_source_close(writer->spare);
     node_session_internal_free(writer->session);
     base_buf_fini(&writer->group);
 }

@@ -367,8 +367,7 @@ static int commit_by_partition(struct node_session *session, const struct model_
 
     for (size_t i = 0, next = 0; rc == BASE_OK && i < count; i++) {
         const uint8_t *start = in.next;
-        const bool is_decoded = model_mutation_decode(&in, &items[i].mutation);
-        BASE_ASSERT(is_decoded); /* this process encoded it */
+        model_mutation_decode_valid(&in, &items[i].mutation); /* this process encoded it */
         items[i].bytes = base_slice(start, (size_t)(in.next - start));
         if (next < precondition_count && spec->mutations.data + preconditions[next].offset == start)
             items[i].precondition = &preconditions[next++];

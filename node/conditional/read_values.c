@@ -160,11 +160,10 @@ static int note_overflow(struct nodei_read_values *all, struct base_uuid table_i
 /* Returns the first column that has a value in an encoded live row, or 0. */
 static uint32_t find_live_column(struct base_slice encoded)
 {
-    struct model_row row;
+    struct model_cells it;
     struct model_cell cell;
-    if (!model_row_decode(encoded, &row))
+    if (!model_cells_open(encoded, &it))
         return 0;
-    struct model_cells it = model_cells_begin(&row);
     return model_cells_next(&it, &cell) > 0 ? cell.column : 0;
 }
 

@@ -46,17 +46,6 @@ static bool contains(struct base_slice text, char c)
     return text.len && memchr(text.data, c, text.len);
 }
 
-/* Removes the text up to and including the first `separator` from `rest`, and returns it without
- * the separator. Takes all of `rest` if there is no separator. */
-static struct base_slice cut_until(struct base_slice *rest, char separator)
-{
-    const struct base_slice all = *rest;
-    const uint8_t *at = all.len ? memchr(all.data, separator, all.len) : NULL;
-    const size_t len = at ? (size_t)(at - all.data) : all.len;
-    *rest = at ? base_slice(at + 1, all.len - len - 1) : (struct base_slice){0};
-    return base_slice(all.data, len);
-}
-
 /* Removes a known scheme from the start of `text` and returns it; returns NULL if there is none. */
 static const struct scheme *cut_scheme(struct base_slice *text)
 {
@@ -80,15 +69,10 @@ static bool copy_text(struct base_slice text, char *out, size_t size)
     return true;
 }
 
-static bool is_letter(uint8_t c)
-{
-    return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
-}
-
 bool node_is_url(struct base_slice text)
 {
     size_t len = 0;
-    while (len < text.len && is_letter(text.data[len]))
+    while (len < text.len && base_is_letter(text.data[len]))
         len++;
     return len > 0 && text.len - len >= 3 && memcmp(text.data + len, "://", 3) == 0;
 }
@@ -100,7 +84,7 @@ static bool normalize_host(char *host)
     const char *allowed =
         strchr(host, ':') ? "0123456789abcdef:." : "0123456789abcdefghijklmnopqrstuvwxyz.-_";
     for (char *c = host; *c; c++)
-        if (is_letter((uint8_t)*c))
+        if (base_is_letter((uint8_t)*c))
             *c |= 0x20;
     return host[strspn(host, allowed)] == 0;
 }
@@ -133,7 +117,7 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
                            struct base_slice text, struct base_err *err)
 {
     if (contains(text, '@')) {
-        const struct base_slice user = cut_until(&text, '@');
+        const struct base_slice user = base_slice_cut(&text, '@');
         if (out->protocol != NODE_PROTOCOL_NATIVE || contains(user, ':'))
             return reject_url(
                 out,
@@ -145,9 +129,9 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
     }
 
     while (text.len) {
-        struct base_slice item = cut_until(&text, ',');
+        struct base_slice item = base_slice_cut(&text, ',');
         while (item.len) {
-            const struct base_slice word = cut_until(&item, ' ');
+            const struct base_slice word = base_slice_cut(&item, ' ');
             if (word.len)
                 BASE_TRY(add_endpoint(out, scheme, word, err));
         }
@@ -244,11 +228,11 @@ int node_location_parse(struct base_slice text, struct node_location *out, struc
     for (size_t i = 0; i < text.len; i++)
         if (text.data[i] < ' ' || text.data[i] == 0x7f)
             return reject_url(out, "it contains a control character", err);
-    BASE_TRY(parse_authority(out, scheme, cut_until(&text, '?'), err));
+    BASE_TRY(parse_authority(out, scheme, base_slice_cut(&text, '?'), err));
 
     while (text.len) {
-        struct base_slice value = cut_until(&text, '&');
-        const struct base_slice name = cut_until(&value, '=');
+        struct base_slice value = base_slice_cut(&text, '&');
+        const struct base_slice name = base_slice_cut(&value, '=');
         if (!set_option(out, name, value))
             return reject_url(out, "an option is unknown or has an invalid value", err);
     }

@@ -5,7 +5,6 @@
 #include "node/config/values.h"
 
 struct base_log;
-struct node_settings;
 
 enum nodei_snitch {
     NODEI_SNITCH_GOSSIPING,        /* the options dc and rack */

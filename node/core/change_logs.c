@@ -15,7 +15,7 @@
  * backup_check_path() relies on the form of its name. */
 static void choose_directory(const struct node *node, char *path, size_t size)
 {
-    char resolved[NODE_PATH_LEN_MAX], host_id[37];
+    char resolved[NODE_PATH_LEN_MAX];
     if (!node->settings.cdc_raw_directory[0]) {
         snprintf(path, size, "%s/cdc_raw", node->dir);
         return;
@@ -23,8 +23,7 @@ static void choose_directory(const struct node *node, char *path, size_t size)
     /* An unusable directory matters only once a table captures changes, which then reports it. */
     if (node_resolve_path(node->settings.cdc_raw_directory, true, resolved, NULL) != BASE_OK)
         snprintf(resolved, sizeof resolved, "%s", node->settings.cdc_raw_directory);
-    base_uuid_print(node->identity.host_id, host_id);
-    snprintf(path, size, "%s/%s.%08x", resolved, host_id,
+    snprintf(path, size, "%s/%s.%08x", resolved, base_uuid_text(node->identity.host_id).text,
              (unsigned)base_checksum(node->dir, strlen(node->dir)));
 }
 

@@ -10,13 +10,11 @@
 #include "node/config/settings.h"
 #include "node/core/guardrails.h"
 #include "node/core/parts.h"
-#include "node/core/progress.h"
 #include "node/os/owner_fs.h"
 #include "node/serial/state.h"
 
 struct base_degraded;
 struct lsm_options;
-struct lsm_table_desc;
 struct repl_meta_op;
 
 /* Versions (versions.c). */

@@ -21,7 +21,6 @@
 
 #include "node/core/structs.h"
 
-struct base_arena;
 struct backup_checkpoint;
 struct node_service;
 struct ring_state;

@@ -7,7 +7,6 @@
 #include "lsm/sizes.h"
 #include "node/core/parts.h"
 
-struct model_index;
 struct model_schema;
 struct node_cluster;
 struct repl;

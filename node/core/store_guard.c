@@ -35,8 +35,7 @@ void node_session_internal_free(struct node_session *session)
     pthread_mutex_lock(&node->sessions_mutex);
     LIST_REMOVE(session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
-    if (session->backend.spare_read)
-        session->backend.spare_read->ops->close(session->backend.spare_read);
+    model_source_close(session->backend.spare_read);
     free(session);
 }
 

@@ -17,7 +17,6 @@
 #include "cql/core/execution.h"
 #include "lsm/catalog/catalog.h"
 #include "model/guardrail/size_watch.h"
-#include "model/row/transaction.h"
 #include "model/schema/table.h"
 #include "node/config/values.h"
 #include "node/core/slow_log.h"

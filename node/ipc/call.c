@@ -20,7 +20,6 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/message.h"
 #include "base/scoped.h"
 #include "base/timestamp/timestamp.h"
 #include "net/fork.h"

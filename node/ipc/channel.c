@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "node/client.h"
 
 #define AREA_MAGIC UINT32_C(0x52474331) /* "1CGR" */
 /* Flags in the low bits of `turn`. HUNG_UP means that either side has hung up, and SERVER_LEFT that
@@ -129,13 +130,6 @@ void nodei_channel_hang_up(struct nodei_channel *channel)
     wake(&channel->area->turn);
 }
 
-static uint64_t now_ns(void)
-{
-    struct timespec ts;
-    clock_gettime(CLOCK_MONOTONIC, &ts);
-    return (uint64_t)ts.tv_sec * 1000000000u + (uint64_t)ts.tv_nsec;
-}
-
 static inline void cpu_relax(void)
 {
 #if defined __x86_64__ || defined __i386__
@@ -167,7 +161,8 @@ static bool spin_for_turn(struct nodei_channel *channel)
         channel->spins = channel->spins == SPIN_TRIES + SPIN_BACKOFF_WAITS ? 0 : channel->spins + 1;
         return false;
     }
-    for (uint64_t start = now_ns(); now_ns() - start < SPIN_NS;)
+    for (const uint64_t end_ns = node_get_monotonic_ns(false) + SPIN_NS;
+         node_get_monotonic_ns(false) < end_ns;)
         for (int i = 0; i < 32; i++) {
             if (has_turn(channel)) {
                 channel->spins = 0;

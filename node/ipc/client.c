@@ -453,8 +453,7 @@ static int get_results(struct base_slice body, struct node_log_call *calls, size
         if (!base_get_u8(&in, &code) || !base_get_bytes(&in, &response))
             return base_err_set(err, BASE_E_CORRUPT, "the owner's response is truncated");
         calls[i].rc = code;
-        base_buf_reset(calls[i].response);
-        if (base_buf_put_slice(calls[i].response, response) != BASE_OK)
+        if (base_buf_set(calls[i].response, response) != BASE_OK)
             return base_err_no_memory(err, NULL);
     }
     return BASE_OK;
@@ -587,8 +586,7 @@ static int fetch_group(struct owner_pages *first, struct base_buf *request,
          base_get_raw(&in, base_get_le32(page.data), &page);
          at = at->next_in_group) {
         struct owner_pages *p = owner_pages_of(at);
-        base_buf_reset(&p->read.responses[p->at ^ 1]);
-        BASE_TRY(base_buf_put_slice(&p->read.responses[p->at ^ 1], page));
+        BASE_TRY(base_buf_set(&p->read.responses[p->at ^ 1], page));
         p->received = base_buf_view(&p->read.responses[p->at ^ 1]);
         p->is_received = true;
     }

@@ -313,10 +313,8 @@ static void serve_requests(struct client_conn *conn)
         struct base_slice all = base_buf_view(&response);
         if (rc == BASE_OK)
             rc = nodei_channel_send(&conn->channel, &all, 1, NULL, &err);
-        if (request.cap > BUFFER_RETAINED_MAX)
-            base_buf_fini(&request);
-        if (response.cap > BUFFER_RETAINED_MAX)
-            base_buf_fini(&response);
+        base_buf_free_if_large(&request, BUFFER_RETAINED_MAX);
+        base_buf_free_if_large(&response, BUFFER_RETAINED_MAX);
     }
 
     nodei_handler_fini(handler);

@@ -65,11 +65,6 @@ static struct executor *executor_of(struct base_executor *e)
     return BASE_CONTAINER(e, struct executor, executor);
 }
 
-static uint64_t mono_ns(void)
-{
-    return base_clock_mono(node_real_clock()).ns;
-}
-
 static struct timespec timespec_at(uint64_t ns)
 {
     return (struct timespec){.tv_sec = (time_t)(ns / 1000000000u),
@@ -112,7 +107,7 @@ static void schedule_job(struct lane *lane, struct base_job *job)
         push_ready(lane, job);
         return;
     }
-    job->due_ns = add_saturating(mono_ns(), job->delay_ns);
+    job->due_ns = add_saturating(base_clock_mono(node_real_clock()).ns, job->delay_ns);
     struct base_job **at = &lane->delayed;
     while (*at && (*at)->due_ns <= job->due_ns)
         at = &(*at)->next;
@@ -181,7 +176,7 @@ static void lane_grow(struct lane *lane)
 static bool run_next_step(struct lane *lane)
 {
     if (lane->delayed)
-        promote_due_jobs(lane, mono_ns());
+        promote_due_jobs(lane, base_clock_mono(node_real_clock()).ns);
     struct base_job *job = pop_ready(lane);
     if (!job)
         return false;
@@ -333,7 +328,8 @@ static void executor_wait(struct base_executor *e, uint64_t timeout_ns)
     struct executor *executor = executor_of(e);
     if (run_stranded_jobs(executor))
         return;
-    struct timespec until = timespec_at(add_saturating(mono_ns(), timeout_ns));
+    struct timespec until =
+        timespec_at(add_saturating(base_clock_mono(node_real_clock()).ns, timeout_ns));
     pthread_mutex_lock(&executor->done_mutex);
     uint64_t count = executor->done_count;
     int rc = 0;

@@ -115,12 +115,11 @@ int node_outbox_put_row(struct base_buf *out, const struct model_table *outbox,
 bool node_outbox_decode_row(const struct model_table *outbox, struct base_slice ckey,
                             struct base_slice row, int64_t *position, struct base_slice *data)
 {
-    struct model_row header;
+    struct model_cells cells;
     if (!model_ckey_first_integer(outbox->columns[1].type, false, ckey, position) ||
-        *position < 0 || *position > NODE_OUTBOX_NUMBER_MAX || !model_row_decode(row, &header))
+        *position < 0 || *position > NODE_OUTBOX_NUMBER_MAX || !model_cells_open(row, &cells))
         return false;
 
-    struct model_cells cells = model_cells_begin(&header);
     struct model_cell cell = {0};
     const bool has_cell = model_cells_next(&cells, &cell) > 0;
     *data = cell.value;

@@ -18,7 +18,6 @@
 
 struct lsm_load;
 struct lsm_spill;
-struct model_write;
 struct node;
 struct node_session;
 

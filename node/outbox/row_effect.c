@@ -304,8 +304,7 @@ static int advance_range(struct nodei_effects *e, struct base_slice pkey,
     if (base_slice_compare(range.lo, range.hi) < 0)
         BASE_TRY(delete_range(e, pkey, range, false, open, err));
 
-    base_buf_reset(&e->start);
-    BASE_TRY(describe_failure(base_buf_put_slice(&e->start, item->ckey), err));
+    BASE_TRY(describe_failure(base_buf_set(&e->start, item->ckey), err));
     if (item->kind == MODEL_ITEM_ROW)
         e->start.data[e->start.len - 1] = MODEL_KEY_AFTER;
     return BASE_OK;

@@ -10,7 +10,6 @@
 #define NODE_OUTBOX_ROW_EFFECT_H
 
 #include "base/arena.h"
-#include "model/row/mutation.h"
 
 struct model_source;
 struct model_table;

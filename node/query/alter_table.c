@@ -305,11 +305,8 @@ struct removal {
 
 static bool is_removed(const struct removal *removal, const struct model_table *table)
 {
-    for (size_t i = 0; i < removal->count; i++)
-        if (base_uuid_equal(removal->ids[i], table->id) ||
-            (table->view && base_uuid_equal(removal->ids[i], table->view->table_id)))
-            return true;
-    return false;
+    return base_uuids_contain(removal->ids, removal->count, table->id) ||
+           (table->view && base_uuids_contain(removal->ids, removal->count, table->view->table_id));
 }
 
 int nodei_build_removal(struct base_arena *arena, const struct model_schema *schema,

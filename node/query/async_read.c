@@ -313,8 +313,7 @@ static struct nodei_loop_read *acquire_read(struct node_cluster *cluster)
 
 static void free_read(struct nodei_loop_read *r)
 {
-    if (r->merge)
-        r->merge->ops->close(r->merge);
+    model_source_close(r->merge);
     free(r);
 }
 

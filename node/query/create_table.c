@@ -10,7 +10,6 @@
 
 #include "base/log.h"
 #include "cql/cql.h"
-#include "cql/ddl/describe.h"
 #include "model/schema/constraint.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"

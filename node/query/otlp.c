@@ -42,8 +42,6 @@ static struct nodei_spans *get_spans(const struct node_cluster *cluster)
 /* Moves the queued spans into s->body, wrapped in an OTLP export request. */
 static int put_envelope(struct nodei_spans *s)
 {
-    char host_id[37];
-    base_uuid_print(s->cluster->node->identity.host_id, host_id);
     base_buf_reset(&s->body);
     base_buf_addf(
         &s->body,
@@ -51,7 +49,7 @@ static int put_envelope(struct nodei_spans *s)
         "{\"key\":\"service.name\",\"value\":{\"stringValue\":\"ringlet\"}},"
         "{\"key\":\"service.instance.id\",\"value\":{\"stringValue\":\"%s\"}}]},"
         "\"scopeSpans\":[{\"scope\":{\"name\":\"ringlet\",\"version\":\"%s\"},\"spans\":[",
-        host_id, PACKAGE_VERSION);
+        base_uuid_text(s->cluster->node->identity.host_id).text, PACKAGE_VERSION);
     base_buf_add_slice(&s->body, base_buf_view(&s->queued));
     base_buf_reset(&s->queued);
     base_buf_addf(&s->body, "]}]}]}");

@@ -119,7 +119,8 @@ static void format_prefix(struct base_uuid id, char *text)
     text[PREFIX_LEN - 1] = ' ';
 }
 
-struct base_slice node_get_owning_db(const struct model_table *table)
+/* Returns the table's owning database, which is untrusted, or an empty slice. */
+static struct base_slice get_owning_db(const struct model_table *table)
 {
     const struct base_slice recorded = model_options_get(&table->options.extensions, OWNING_DB_KEY);
     char prefix[PREFIX_LEN];
@@ -131,12 +132,12 @@ struct base_slice node_get_owning_db(const struct model_table *table)
 
 bool node_is_owned_table(const struct model_table *table)
 {
-    return node_get_owning_db(table).len > 0;
+    return get_owning_db(table).len > 0;
 }
 
 bool node_is_owned_by(const struct model_table *table, const char *owning_db)
 {
-    return owning_db[0] && base_slice_equal(node_get_owning_db(table), base_slice_str(owning_db));
+    return owning_db[0] && base_slice_equal(get_owning_db(table), base_slice_str(owning_db));
 }
 
 struct base_uuid node_get_original_id(const struct model_table *table)
@@ -180,7 +181,7 @@ struct request {
 
 bool node_is_abandoned_table(const struct model_table *table, const char *dir)
 {
-    const struct base_slice owning_db = node_get_owning_db(table);
+    const struct base_slice owning_db = get_owning_db(table);
     const char *suffix = strrchr(dir, '-');
     char path[PATH_MAX];
     if (base_slice_equal(owning_db, BASE_SLICE_LIT("."))) {
@@ -229,10 +230,8 @@ int node_set_original_id(struct base_arena *arena, struct model_table *table,
                          const struct base_uuid *id)
 {
     struct base_slice value = {0};
-    char text[37];
     if (id) {
-        base_uuid_print(*id, text);
-        if (base_arena_copy(arena, base_slice_str(text), &value) != BASE_OK)
+        if (base_arena_copy(arena, base_slice_str(base_uuid_text(*id).text), &value) != BASE_OK)
             return BASE_E_NOMEM;
     }
     return set_entry(arena, table, ORIGINAL_KEY, value);
@@ -241,7 +240,7 @@ int node_set_original_id(struct base_arena *arena, struct model_table *table,
 int node_assign_restored_id(struct base_arena *arena, struct model_table *table,
                             struct base_uuid id)
 {
-    const struct base_slice owning_db = node_get_owning_db(table);
+    const struct base_slice owning_db = get_owning_db(table);
     table->id = id;
     if (!owning_db.len || !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)))
         return BASE_OK;

@@ -38,8 +38,6 @@ bool node_is_abandoned_table(const struct model_table *table, const char *dir);
 struct model_change;
 struct model_table *node_begin_alter(struct base_arena *arena, const struct model_schema *schema,
                                      const struct model_table *table, struct model_change *change);
-/* Returns the table's owning database, which is untrusted, or an empty slice. */
-struct base_slice node_get_owning_db(const struct model_table *table);
 /* Gives `table`, a definition that is not in a snapshot, a new owning database, and marks it if
  * `is_uncommitted` is set. The new options are allocated in `arena`. Returns OK or NOMEM. */
 BASE_MUST int node_set_owning_db(struct base_arena *arena, struct model_table *table,

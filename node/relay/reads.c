@@ -8,7 +8,6 @@
  *  3. A read of several whose page finds no room in the response fails alone. */
 #include "base/consistency.h"
 #include "cql/core/guard.h"
-#include "node/client.h"
 #include "node/relay/relay_private.h"
 #include "node/session/session.h"
 

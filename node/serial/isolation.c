@@ -144,8 +144,7 @@ static void release_schema(struct nodei_isolation *isolation)
 static void forget(struct node_session *session)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
-    if (isolation->reads.cap > NODEI_KEEP_BYTES)
-        base_buf_fini(&isolation->reads);
+    base_buf_free_if_large(&isolation->reads, NODEI_KEEP_BYTES);
     base_buf_reset(&isolation->reads);
     release_schema(isolation);
     nodei_id_set_clear(&isolation->locked);

@@ -9,7 +9,6 @@
 
 #include "base/bytes.h"
 
-struct model_live_row;
 struct model_read;
 struct model_table;
 struct node_session;

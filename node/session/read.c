@@ -23,8 +23,6 @@
 #include "node/session/reuse.h"
 #include "node/session/session.h"
 
-#include <unistd.h>
-
 #define ROWS_PER_POLL 256
 #define ITEMS_PER_POLL 1024
 #define ITEMS_PER_BATCH 64

@@ -46,8 +46,7 @@ void node_session_free(struct node_session *session)
     nodei_txn_fini(session);
     nodei_write_call_free(session->backend.write_call);
     node_session_internal_free(session);
-    if (node)
-        node_release(node);
+    node_release(node);
 }
 
 int node_wait_ready(struct node_session *session, struct base_err *err)

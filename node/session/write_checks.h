@@ -11,10 +11,7 @@
 
 #include "node/backend/backend.h"
 
-struct model_table;
-struct node;
 struct node_session;
-struct node_availability;
 
 /* Checks the mutations in session->txn.buf that have not been checked yet. `table` is the table of
  * the newest one, and `consistency` is the level that COMMIT will use. May wait for the backend.

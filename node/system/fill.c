@@ -145,11 +145,9 @@ void nodei_fill_table_name(struct nodei_fill *fill, const struct model_table *ta
 
 void nodei_fill_add_element(struct nodei_fill *fill, struct base_slice value)
 {
-    uint8_t len[4];
-    base_put_be32(len, (uint32_t)value.len);
     if (fill->collection_count++ == 0)
         base_buf_reset(&fill->collection);
-    note_failure(fill, base_buf_put(&fill->collection, len, sizeof len));
+    note_failure(fill, base_buf_put_be32(&fill->collection, (uint32_t)value.len));
     note_failure(fill, base_buf_put_slice(&fill->collection, value));
 }
 

@@ -11,14 +11,13 @@
  *     every run.
  *  2. The returned source (a partition iterator) is self-contained. It does not access the node
  *     after nodei_system_read() has returned. */
-#include <pthread.h>
 
+#include "node/system/system.h"
 #include "base/checksum.h"
 #include "cql/cql.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
-#include "node/system/system.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

@@ -10,16 +10,11 @@
 #include "node/cluster/service.h"
 
 struct model_keyspace;
-struct model_read;
 struct model_schema;
-struct model_source;
-struct model_table;
 struct lsm_overlay;
 struct lsm_table;
 struct lsm_table_stats;
-struct node;
 struct repl;
-struct ring_state;
 
 /* The Cassandra version whose system tables these imitate. Drivers use it to choose how they read
  * the schema. */

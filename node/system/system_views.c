@@ -168,7 +168,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
                          : m->state == RING_MEMBER_LEAVING ? "LEAVING"
                          : info->alive                     ? "NORMAL"
                                                            : "shutdown";
-    char text[64], id[37];
+    char text[64];
     if (!put_address(fill, m->address)) { /* the key must be an IP address, not a host name */
         nodei_fill_discard_row(fill);
         return;
@@ -184,10 +184,9 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
 
     snprintf(text, sizeof text, "%llu", (unsigned long long)info->load_bytes);
     put_text_state(fill, "load", info->version, text);
-    base_uuid_print(m->host_id, id);
-    put_text_state(fill, "host_id", info->version, id);
-    base_uuid_print(node_schema_version(nodei_cluster_name(fill), info->epoch), id);
-    put_text_state(fill, "schema", info->version, id);
+    put_text_state(fill, "host_id", info->version, base_uuid_text(m->host_id).text);
+    put_text_state(fill, "schema", info->version,
+                   base_uuid_text(node_schema_version(nodei_cluster_name(fill), info->epoch)).text);
 
     put_text_state(fill, "rpc_ready", info->version, info->native.address_len ? "true" : "false");
     if (info->native.release[0])

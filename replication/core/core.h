@@ -244,7 +244,6 @@ struct repli_paxos_waiter {
     struct repli_paxos_waiter *next;
     uint64_t since_ns; /* 0 until `defer_read` sets it; a resumed read must preserve it */
 };
-struct model_mutation;
 struct repli_paxos_hooks {
     /* Returns whether a proposal that this node accepted before range ownership last changed is
      * still unresolved. It may have been chosen without being in the store yet, so streaming waits

@@ -49,12 +49,11 @@ int repli_internal_row_put(struct base_buf *out, struct base_uuid table_id, stru
 
 bool repli_internal_row_get(struct base_slice row, int64_t now_s, struct base_slice *value)
 {
-    struct model_row head;
+    struct model_cells it;
     struct model_cell cell;
     *value = (struct base_slice){0};
-    if (!model_row_decode(row, &head))
+    if (!model_cells_open(row, &it))
         return false;
-    struct model_cells it = model_cells_begin(&head);
     if (model_cells_next(&it, &cell) != 1 || cell.column != 1 || (cell.flags & MODEL_CELL_DEAD) ||
         ((cell.flags & MODEL_CELL_EXPIRING) && cell.local_s <= now_s))
         return false;

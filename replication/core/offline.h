@@ -9,7 +9,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct model_read;
 struct model_schema;
 struct model_source;

@@ -9,7 +9,6 @@
 #include "base/bytes.h"
 
 struct base_degraded;
-struct base_err;
 struct repl;
 struct repl_inbound;
 

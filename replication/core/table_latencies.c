@@ -15,14 +15,10 @@ struct table_entry {
     struct base_meter latencies_ns[REPL_REQUEST_KINDS];
 };
 
-static uint64_t hash_id(struct base_uuid id)
-{
-    return base_get_le64(id.bytes) ^ base_get_le64(id.bytes + 8);
-}
-
 static struct table_entry *find_entry(const struct repl *repl, struct base_uuid id)
 {
-    BASE_HASH_FOREACH_MATCH (struct table_entry, table, &repl->table_latencies, hash_id(id), entry)
+    BASE_HASH_FOREACH_MATCH (struct table_entry, table, &repl->table_latencies, base_uuid_hash(id),
+                             entry)
         if (base_uuid_equal(table->id, id))
             return table;
     return NULL;
@@ -33,7 +29,7 @@ static struct table_entry *find_or_add_entry(struct repl *repl, struct base_uuid
     struct table_entry *table = find_entry(repl, id);
     if (!table && (table = calloc(1, sizeof *table))) {
         table->id = id;
-        base_hash_insert(&repl->table_latencies, &table->entry, hash_id(id));
+        base_hash_insert(&repl->table_latencies, &table->entry, base_uuid_hash(id));
     }
     return table;
 }

@@ -469,8 +469,7 @@ static void advance_request(struct repl *repl, struct counter_request *c)
     while (c->remaining_count && !c->failed && !repl->closing) {
         struct base_reader in = c->remaining;
         struct model_mutation m;
-        bool read = model_mutation_decode(&in, &m);
-        BASE_ASSERT(read); /* all were validated when the request started */
+        model_mutation_decode_valid(&in, &m); /* all were validated when the request started */
         struct repli_counter_task *task = find_idle_task(c, m.pkey);
         if (!task)
             break;

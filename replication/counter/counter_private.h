@@ -7,7 +7,6 @@
 #include "replication/core/core.h"
 #include "replication/counter/counter.h"
 
-struct model_mutation;
 struct repli_counter_task;
 
 /* The result of a counter update at its leader. */

@@ -22,6 +22,7 @@
  *     measurement from before the dispute counts as agreeing with the reference, and the reference
  *     breaks a tie with the only live peer of a larger cluster (docs/decisions/0053). */
 #include "base/clock.h"
+#include "base/container/compare.h"
 #include "base/log.h"
 #include "base/timestamp/trusted_time.h"
 #include "replication/gossip/gossip.h"
@@ -117,12 +118,6 @@ static void log_skew(struct repl *repl, struct repli_clock_sample *clock,
 
 /* Computing the cluster time. */
 
-static int compare_offsets(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-    return (x > y) - (x < y);
-}
-
 /* Returns whether two offsets differ by more than `clock_fail_ns`, or false if that limit is
  * disabled. */
 static bool do_offsets_disagree(const struct repl *repl, int64_t a_us, int64_t b_us)
@@ -182,7 +177,7 @@ static struct median compute_median(const struct repl *repl, int64_t own)
     if (prefers_reference && count == 1)
         return (struct median){repl->reference_us, true};
 
-    qsort(offsets, count, sizeof offsets[0], compare_offsets);
+    qsort(offsets, count, sizeof offsets[0], base_compare_i64);
     const int64_t low = offsets[(count - 1) / 2], high = offsets[count / 2];
     const int64_t tie_breaker = prefers_reference ? repl->reference_us : own;
     const int64_t median =

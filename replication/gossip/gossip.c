@@ -44,8 +44,6 @@
 #define PRESUMED_ALIVE_INTERVALS                                                                   \
     3 /* how long a peer that has not responded yet is presumed alive */
 
-/* Starts an exchange by sending a syn, unless a recent call to the peer still awaits its reply. */
-static void send_syn(struct repl *repl, struct repli_gossip_peer *peer);
 /* Handles the end of a syn or ECHO. Processes the reply, if any, and then sends what was waiting
  * for this call to end. */
 static void call_done(struct repl *repl, struct repli_call *call, int rc,
@@ -75,11 +73,10 @@ static void set_liveness(struct repl *repl, struct repli_gossip_peer *peer, bool
         peer->presumed_alive_until_ns = 0;
     peer->suspect = false;
     peer->down_since_ns = alive ? 0 : repli_now(repl);
-    char id[37];
-    base_uuid_print(peer->host_id, id);
     struct base_slice address = peer_address(repl, peer).address;
-    base_logf(repl->ports.log, BASE_LOG_INFO, "gossip: node %s (%.*s) is now %s: %s", id,
-              BASE_SLICE_ARG(address), alive ? "UP" : "DOWN", why);
+    base_logf(repl->ports.log, BASE_LOG_INFO, "gossip: node %s (%.*s) is now %s: %s",
+              base_uuid_text(peer->host_id).text, BASE_SLICE_ARG(address), alive ? "UP" : "DOWN",
+              why);
     int member = ring_member_find(repl->ring, peer->host_id);
     if (member >= 0)
         repli_liveness_changed(repl, (size_t)member, alive);
@@ -313,6 +310,7 @@ static bool process_entries(struct repl *repl, struct base_reader *in,
 
 /* The syn, ack and ack2 exchange. */
 
+/* Starts an exchange by sending a syn, unless a recent call to the peer still awaits its reply. */
 static void send_syn(struct repl *repl, struct repli_gossip_peer *peer)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -665,10 +663,7 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
 
 static bool is_seed(const struct repl *repl, const struct ring_member *member)
 {
-    for (size_t i = 0; i < repl->config.seed_count; i++)
-        if (base_slice_equal(repl->config.seeds[i], member->address))
-            return true;
-    return false;
+    return base_slices_contain(repl->config.seeds, repl->config.seed_count, member->address);
 }
 
 /* Returns whether `peers` lists exactly the ring's members. */

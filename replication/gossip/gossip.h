@@ -5,7 +5,6 @@
 #include "replication/core/ports.h"
 #include "replication/core/subsystem.h"
 
-struct base_message;
 struct repl;
 struct repli_clock_sample;
 struct repli_liveness;

@@ -5,7 +5,6 @@
 
 #include "base/bytes.h"
 
-struct base_err;
 struct model_mutation;
 struct model_source;
 struct model_table;

@@ -264,9 +264,7 @@ static int record_build_next(struct repl *repl, const struct repli_acceptor_requ
         to->promised = (struct repli_ballot){.round = REPLI_ROUND_NEVER};
     }
 
-    base_buf_reset(&to->value);
-    BASE_TRY(
-        base_buf_put_slice(&to->value, base_buf_view(accepts ? &request->value : &a->now.value)));
+    BASE_TRY(base_buf_set(&to->value, base_buf_view(accepts ? &request->value : &a->now.value)));
     return record_encode(to, &a->bytes);
 }
 

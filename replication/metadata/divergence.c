@@ -96,7 +96,6 @@ static void update_confirmation(struct repl *repl)
 static void stop_serving(struct repl *repl)
 {
     struct repli_divergence *d = repl->divergence;
-    char id[37];
 
     if (repli_is_coordinator_only(repl)) {
         snprintf(d->refusal_reason, sizeof d->refusal_reason,
@@ -108,13 +107,12 @@ static void stop_serving(struct repl *repl)
         return;
     }
 
-    base_uuid_print(repl->config.host_id, id);
     snprintf(d->refusal_reason, sizeof d->refusal_reason,
              "this node's metadata log has diverged from that of the majority, probably because "
              "nodes were restored from backups of different ages. To recover, move its data "
              "directory aside (keep it: it may hold tables or rows that no other node has) and "
              "start it with an empty one and --replace=%s",
-             id);
+             base_uuid_text(repl->config.host_id).text);
 
     repli_join_refuse(repl, "%s", d->refusal_reason);
     repli_metadata_stop(repl, BASE_LOG_INFO, "the log has diverged");

@@ -117,10 +117,8 @@ static void learn_route(struct repl *repl, const struct ring_member *member, uin
         return;
     }
 
-    char id[37];
-    base_uuid_print(member->host_id, id);
-    base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: node %s has moved to %.*s", id,
-              BASE_SLICE_ARG(address));
+    base_logf(repl->ports.log, BASE_LOG_INFO, "cluster: node %s has moved to %.*s",
+              base_uuid_text(member->host_id).text, BASE_SLICE_ARG(address));
 
     repli_route_set(repl, member, generation, address);
     repli_gossip_probe(repl, member->host_id);

@@ -97,16 +97,15 @@ static void remove_dead_joining_node(struct repl *repl)
     struct repli_join *j = repl->join;
     struct base_uuid dead = find_dead_joining_node(repl);
     uint64_t now = repli_now(repl);
-    char text[37];
     if (!base_uuid_equal(dead, j->dead_joining_id))
         j->dead_since_ns = now;
     j->dead_joining_id = dead;
     if (model_uuid_is_zero(dead) || j->topology.pending ||
         now - j->dead_since_ns < get_grace_period_ns(repl, dead))
         return;
-    base_uuid_print(dead, text);
     base_logf(repl->ports.log, BASE_LOG_WARN,
-              "cluster: removing host %s, which failed to finish joining", text);
+              "cluster: removing host %s, which failed to finish joining",
+              base_uuid_text(dead).text);
     repli_join_propose(repl, &(struct ring_change){.kind = RING_CHANGE_LEAVE, .host_id = dead});
 }
 

@@ -25,11 +25,6 @@
 #define SERVING_MAX 64
 #define EPOCH_CHECK_INTERVAL_NS UINT64_C(10000000000)
 
-static struct repli_proposer *proposer_of(const struct repl *repl)
-{
-    return &repl->metadata->proposer;
-}
-
 bool repli_cluster_is_ours(const struct repl *repl, struct base_uuid cluster_id)
 {
     return repl->ring->member_count > 0 && base_uuid_equal(repl->ring->cluster_id, cluster_id);
@@ -75,7 +70,7 @@ static void reject_change(struct repl_change *change, int rc, const char *text)
 /* Removes the proposal from the queue, and cancels the current round if it was the active one. */
 static void proposal_unlink(struct repl *repl, struct repli_proposal *proposal)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     if (proposal == p->first)
         repli_proposer_reset(repl);
     struct repli_proposal **at = &p->first;
@@ -104,7 +99,7 @@ static void deadline_passed(struct repl *repl, struct repli_timer *timer)
  * completed. */
 static struct repli_proposal *detach_proposals(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     struct repli_proposal *list = p->first;
     p->first = NULL;
     p->count = 0;
@@ -119,7 +114,7 @@ void repli_metadata_publish_entry(struct repl *repl, struct base_slice entry,
 {
     uint64_t epoch = ring->epoch;
     bool announces =
-        proposer_of(repl)->is_decided_locally && ring_cluster_version(ring) == repl->version;
+        repl->metadata->proposer.is_decided_locally && ring_cluster_version(ring) == repl->version;
 
     /* Detach the proposals first, because publishing may start new ones for the next entry. */
     struct repli_proposal *list = detach_proposals(repl);
@@ -244,7 +239,7 @@ static int prepare_entry(struct repl *repl, const struct model_change *change,
         repli_discovery_check_no_rival(repl, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_UNAVAILABLE, "cannot change the schema");
 
-    if (proposer_of(repl)->count >= PROPOSALS_MAX)
+    if (repl->metadata->proposer.count >= PROPOSALS_MAX)
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many pending schema or membership changes (limit %d)",
                             PROPOSALS_MAX);
@@ -256,7 +251,7 @@ static int prepare_entry(struct repl *repl, const struct model_change *change,
 static void proposal_begin(struct repl *repl, struct repli_proposal *proposal,
                            struct repl_change *change)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
 
     change->state = proposal;
     proposal->change = change;
@@ -322,7 +317,7 @@ static void on_recovery_round_done(struct repl_change *change)
 void repli_metadata_start_recovery_round(struct repl *repl)
 {
     struct repl_change *change = &repl->metadata->recovery;
-    if (proposer_of(repl)->first || repl->metadata->stopped || repl->closing ||
+    if (repl->metadata->proposer.first || repl->metadata->stopped || repl->closing ||
         repli_learner_get_failure(repl) || ring_voter_count(repl->ring) == 0)
         return;
     struct repli_proposal *proposal = calloc(1, sizeof *proposal);
@@ -533,7 +528,7 @@ static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
 /* Resumes a quorum recovery by firing the epoch check now, unless a proposal is in progress. */
 void repli_metadata_resume_quorum_recovery(struct repl *repl)
 {
-    if (!proposer_of(repl)->first)
+    if (!repl->metadata->proposer.first)
         repli_timer_arm_after(repl, &repl->metadata->epoch_check_timer, 0);
 }
 

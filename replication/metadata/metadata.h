@@ -14,7 +14,6 @@
 #include "replication/core/subsystem.h"
 
 struct repl;
-struct repli_peer;
 struct repli_timer;
 struct ring_change;
 

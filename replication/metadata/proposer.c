@@ -36,11 +36,6 @@
 #define MINORITY_ROUNDS_MAX 3u
 #define MINORITY_MIN_NS UINT64_C(2000000000) /* minimum time before it does so */
 
-static struct repli_proposer *proposer_of(const struct repl *repl)
-{
-    return &repl->metadata->proposer;
-}
-
 static size_t majority_of(size_t voters)
 {
     return voters / 2 + 1;
@@ -62,14 +57,14 @@ static size_t count_voters(const struct repli_proposer *p, enum repli_voter_stat
 
 static void cancel_calls(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     for (size_t i = 0; i < RING_VOTERS_MAX; i++)
         repli_call_cancel(repl, &p->voters[i].call);
 }
 
 void repli_proposer_reset(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     cancel_calls(repl);
     repli_timer_disarm(repl, &p->timer);
     p->round = REPLI_ROUND_NONE;
@@ -87,7 +82,7 @@ void repli_proposer_reset(struct repl *repl)
  * failed, only those voters are listed, because the round did not wait for the rest. */
 static void record_responses(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     size_t len = 0;
     enum repli_voter_state missing =
         count_voters(p, REPLI_VOTER_SILENT) ? REPLI_VOTER_SILENT : REPLI_VOTER_PENDING;
@@ -116,7 +111,7 @@ static size_t count_live_voters(const struct repl *repl)
  * minority. */
 static void retry_round(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     size_t majority = quorum_size(p);
 
     record_responses(repl);
@@ -147,7 +142,7 @@ static void retry_round(struct repl *repl)
 void repli_proposer_describe_failure(struct repl *repl, const struct repli_proposal *proposal,
                                      struct repl_outcome *outcome)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     size_t voters = ring_voter_count(repl->ring), majority = majority_of(voters);
     bool is_first = proposal == p->first;
 
@@ -221,14 +216,13 @@ static bool record_promise(struct repli_proposer *p, const struct repli_ballot *
     if (accepted->round == 0 || repli_ballot_compare(accepted, &p->highest_accepted) <= 0)
         return true;
     p->highest_accepted = *accepted;
-    base_buf_reset(&p->value);
-    return base_buf_put_slice(&p->value, value) == BASE_OK;
+    return base_buf_set(&p->value, value) == BASE_OK;
 }
 
 static void on_voter_response(struct repl *repl, struct repli_call *call, int rc,
                               const struct base_message *reply)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     struct repli_voter *voter = BASE_CONTAINER(call, struct repli_voter, call);
     struct base_slice detail = {0}, text, value = {0};
     struct repli_ballot accepted;
@@ -262,7 +256,7 @@ static bool tests_disk(const struct repli_proposer *p)
 static void on_local_response(struct repl *repl, struct repli_acceptor_request *request,
                               const struct repli_acceptor_response *response)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
 
     if (request->tag != p->tag)
         return;
@@ -300,7 +294,7 @@ static void on_local_response(struct repl *repl, struct repli_acceptor_request *
  * function returns. */
 static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     bool accepts = p->round == REPLI_ROUND_ACCEPT;
     struct repli_acceptor_request *request =
         repli_acceptor_request_new(accepts ? REPLI_ACCEPTOR_ACCEPT : REPLI_ACCEPTOR_PREPARE);
@@ -326,7 +320,7 @@ static void send_phase_to_self(struct repl *repl, struct repli_voter *voter)
 
 static int put_phase_request(struct repl *repl, struct base_buf *body)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     base_buf_add(body, repl->ring->cluster_id.bytes, sizeof repl->ring->cluster_id.bytes);
     base_buf_add_varint(body, repl_epoch(repl) + 1);
     base_buf_record(body, repli_ballot_put(body, &p->ballot));
@@ -338,7 +332,7 @@ static int put_phase_request(struct repl *repl, struct base_buf *body)
 /* Sends the current phase to all voters. The local one is last, because it may respond at once. */
 static void send_phase(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     struct repli_voter *self = NULL;
     struct base_buf body;
 
@@ -394,7 +388,7 @@ static bool may_raise_version(const struct repl *repl, struct base_slice entry)
  * chosen. */
 static void advance_phase(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     struct base_slice value = base_buf_view(&p->value);
 
     if (p->round == REPLI_ROUND_PREPARE &&
@@ -430,7 +424,7 @@ static void advance_phase(struct repl *repl)
 
 static void count_votes(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     BASE_ASSERT(p->first && (p->round == REPLI_ROUND_PREPARE || p->round == REPLI_ROUND_ACCEPT));
     size_t majority = quorum_size(p), yes = count_voters(p, REPLI_VOTER_YES);
     for (size_t i = 0; yes >= majority && tests_disk(p) && i < p->voter_count; i++)
@@ -449,7 +443,7 @@ static void count_votes(struct repl *repl)
  * voters. */
 static void choose_voters(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     struct base_uuid acceptors[RING_VOTERS_MAX];
     p->voter_count = repli_quorum_recovery_list_acceptors(repl, p->first->change, acceptors);
     p->needs_all = p->voter_count > 0;
@@ -472,7 +466,7 @@ static bool is_sole_decider(const struct repl *repl)
 
 static void begin_round(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     uint64_t promised = repl->metadata->acceptor.now.promised.round;
     BASE_ASSERT(p->first && p->first->epoch == repl_epoch(repl) + 1);
 
@@ -499,8 +493,7 @@ static void begin_round(struct repl *repl)
                (unsigned long long)p->first->epoch, (unsigned long long)p->ballot.round,
                p->voter_count);
 
-    base_buf_reset(&p->value);
-    if (base_buf_put_slice(&p->value, base_buf_view(&p->first->entry)) != BASE_OK)
+    if (base_buf_set(&p->value, base_buf_view(&p->first->entry)) != BASE_OK)
         retry_round(repl);
     else
         send_phase(repl);
@@ -509,7 +502,7 @@ static void begin_round(struct repl *repl)
 static void backoff_fired(struct repl *repl, struct repli_timer *timer)
 {
     (void)timer;
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     BASE_ASSERT(p->first && p->round == REPLI_ROUND_WAIT);
     begin_round(repl);
 }
@@ -517,7 +510,7 @@ static void backoff_fired(struct repl *repl, struct repli_timer *timer)
 static void end_syncing(struct repl *repl, struct repli_timer *timer)
 {
     repli_timer_disarm(repl, timer);
-    proposer_of(repl)->is_syncing = false;
+    repl->metadata->proposer.is_syncing = false;
     repli_proposer_start_if_idle(repl);
 }
 
@@ -525,7 +518,7 @@ static void end_syncing(struct repl *repl, struct repli_timer *timer)
 static void on_members_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
     (void)sync, (void)rc;
-    end_syncing(repl, &proposer_of(repl)->sync_timer);
+    end_syncing(repl, &repl->metadata->proposer.sync_timer);
 }
 
 /* Makes the earlier writes durable on all live members. A migration copies rows and then drops
@@ -533,7 +526,7 @@ static void on_members_synced(struct repl *repl, struct repli_sync *sync, int rc
  * proposal's remaining time, so an earlier barrier may still be waiting for one of them. */
 static void sync_members(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     for (struct repli_proposal *proposal = p->first; proposal; proposal = proposal->next)
         proposal->needs_sync = false;
 
@@ -549,7 +542,7 @@ static void sync_members(struct repl *repl)
 
 void repli_proposer_start_if_idle(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     if (!p->first || p->round != REPLI_ROUND_NONE || p->is_syncing || repl->closing)
         return;
 
@@ -561,14 +554,14 @@ void repli_proposer_start_if_idle(struct repl *repl)
 
 void repli_proposer_open(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     base_buf_init(&p->value, REPLI_PROPOSAL_SIZE_MAX);
     p->timer.fired = backoff_fired;
 }
 
 void repli_proposer_close(struct repl *repl)
 {
-    struct repli_proposer *p = proposer_of(repl);
+    struct repli_proposer *p = &repl->metadata->proposer;
     BASE_ASSERT(!p->first);
     repli_proposer_reset(repl);
     base_buf_fini(&p->value);

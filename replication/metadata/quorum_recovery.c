@@ -91,14 +91,6 @@ static void fail(struct repli_quorum_recovery *r, int rc, const char *text)
 
 /* The quorum of a RECOVER. */
 
-static bool contains(const struct base_uuid *hosts, size_t count, struct base_uuid host_id)
-{
-    for (size_t i = 0; i < count; i++)
-        if (base_uuid_equal(hosts[i], host_id))
-            return true;
-    return false;
-}
-
 /* Stores the voters that are not `lost` in `acceptors` or, if there are none, the first surviving
  * members. Returns their number. */
 static size_t list_acceptors(const struct repl *repl, const struct base_uuid *lost,
@@ -108,7 +100,7 @@ static size_t list_acceptors(const struct repl *repl, const struct base_uuid *lo
     for (int voters = 1; voters >= 0 && count == 0; voters--)
         for (size_t i = 0; i < repl->ring->member_count && count < RING_VOTERS_MAX; i++) {
             const struct ring_member *m = &repl->ring->members[i];
-            if ((m->voter || !voters) && !contains(lost, lost_count, m->host_id))
+            if ((m->voter || !voters) && !base_uuids_contain(lost, lost_count, m->host_id))
                 acceptors[count++] = m->host_id;
         }
     return count;
@@ -150,7 +142,7 @@ static size_t list_doubt_acceptors(const struct repl *repl,
         if (info.epoch > epoch && ring_group(info.epoch) == ring_group(epoch))
             return 0;
     }
-    return contains(acceptors, count, repl->config.host_id) ? count : 0;
+    return base_uuids_contain(acceptors, count, repl->config.host_id) ? count : 0;
 }
 
 bool repli_quorum_recovery_in_doubt(const struct repl *repl)
@@ -212,7 +204,7 @@ static void on_proposal_done(struct repl *repl, struct repli_topology_proposal *
 static bool is_confirmed_lost(const struct repli_quorum_recovery *r, struct base_uuid host_id)
 {
     return r->client->expected_count == 0 ||
-           contains(r->client->expected, r->client->expected_count, host_id);
+           base_uuids_contain(r->client->expected, r->client->expected_count, host_id);
 }
 
 /* Fills `lost` with the members that did not respond, validates that result, and proposes RECOVER
@@ -234,7 +226,7 @@ static void validate_and_propose(struct repli_quorum_recovery *r)
 
     for (size_t i = 0; i < repl->ring->member_count; i++)
         live += repl->ring->members[i].voter &&
-                !contains(r->lost, r->lost_count, repl->ring->members[i].host_id);
+                !base_uuids_contain(r->lost, r->lost_count, repl->ring->members[i].host_id);
     if (live > voters / 2) {
         snprintf(text, sizeof text,
                  "quorum recovery is not needed: %zu of the metadata log's %zu voters are alive, "

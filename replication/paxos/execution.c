@@ -31,19 +31,13 @@
 
 /* Reads and footprints. A footprint is the write set that the client declares in advance. */
 
-static int compare_partitions(const void *a, const void *b)
-{
-    const struct model_transaction_partition *x = a, *y = b;
-    const int order = memcmp(x->table_id.bytes, y->table_id.bytes, sizeof x->table_id.bytes);
-    return order ? order : base_slice_compare(x->pkey, y->pkey);
-}
-
 static struct repli_part *find_part(const struct repli_txn *t, struct base_uuid table_id,
                                     struct base_slice pkey)
 {
     const struct model_transaction_partition wanted = {table_id, pkey},
                                              *found = bsearch(&wanted, t->partitions, t->part_count,
-                                                              sizeof wanted, compare_partitions);
+                                                              sizeof wanted,
+                                                              model_transaction_compare_partitions);
     return found ? &t->parts[found - t->partitions] : NULL;
 }
 
@@ -436,11 +430,12 @@ static bool has_same_requests(const struct repli_txn *t, const struct repli_txn 
     bool is_same = t->part_count == paused->part_count && t->is_local == paused->is_local;
     for (size_t i = 0; is_same && i < t->part_count; i++) {
         const struct repli_part *part = &paused->parts[i];
-        is_same = compare_partitions(&t->partitions[i], &paused->partitions[i]) == 0 &&
-                  (t->level == paused->level || part->round.table->options.transactional) &&
-                  part->round.has_rows && part->round.epoch == repl_epoch(t->repl) &&
-                  base_slice_equal(base_buf_view(&t->parts[i].read_spec),
-                                   base_buf_view(&part->read_spec));
+        is_same =
+            model_transaction_compare_partitions(&t->partitions[i], &paused->partitions[i]) == 0 &&
+            (t->level == paused->level || part->round.table->options.transactional) &&
+            part->round.has_rows && part->round.epoch == repl_epoch(t->repl) &&
+            base_slice_equal(base_buf_view(&t->parts[i].read_spec),
+                             base_buf_view(&part->read_spec));
     }
     return is_same;
 }

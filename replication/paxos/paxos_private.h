@@ -18,9 +18,7 @@
 #include "model/type/key.h"
 #include "replication/core/core.h"
 #include "replication/core/sync.h"
-#include "replication/paxos/paxos.h"
 
-struct model_mutation;
 struct model_overwrite;
 struct model_transaction_partition;
 struct repli_standing;

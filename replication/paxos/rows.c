@@ -50,8 +50,7 @@ int repli_round_merge_rows(const struct repli_round *r, struct base_arena *arena
     }
     if (rc == BASE_OK)
         return model_merge_open(pages, n, options, out, err);
-    for (size_t i = 0; i < n; i++)
-        pages[i]->ops->close(pages[i]);
+    model_sources_close(pages, n);
     return rc;
 }
 

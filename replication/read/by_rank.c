@@ -135,8 +135,7 @@ int repli_rank_find_horizon(struct repli_fetch *f)
             find_rank(&f->request.cmd, base_buf_view(&c->page), f->request.rank.count, &top, &rank);
         if (rank.len &&
             (!f->horizon.len || base_slice_compare(rank, base_buf_view(&f->horizon)) < 0)) {
-            base_buf_reset(&f->horizon);
-            rc = base_buf_put_slice(&f->horizon, rank);
+            rc = base_buf_set(&f->horizon, rank);
         }
         model_top_clear(&top);
     }

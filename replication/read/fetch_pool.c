@@ -2,6 +2,7 @@
  *
  * A burst lengthens the lists, and each buffer grows to the largest page that it has held. The
  * lists are therefore emptied periodically, or their memory would keep rising. */
+#include "model/type/key.h"
 #include "replication/gossip/gossip.h"
 #include "replication/read/read_private.h"
 #include "ring/members.h"
@@ -13,8 +14,7 @@
 static void reset_idle_buf(struct base_buf *buf)
 {
     base_buf_reset(buf);
-    if (buf->cap > KEEP_BYTES_MAX)
-        base_buf_fini(buf);
+    base_buf_free_if_large(buf, KEEP_BYTES_MAX);
 }
 
 int repli_position_set(struct repli_position *position, struct base_slice pkey,
@@ -22,9 +22,7 @@ int repli_position_set(struct repli_position *position, struct base_slice pkey,
 {
     struct base_buf *keys = &position->keys;
     position->pkey = position->ckey = (struct base_slice){0};
-    base_buf_reset(keys);
-    BASE_TRY(base_buf_put_slice(keys, pkey));
-    BASE_TRY(base_buf_put_slice(keys, ckey));
+    BASE_TRY(model_row_key_set(keys, pkey, ckey));
     position->pkey = base_slice(keys->data, pkey.len);
     position->ckey = base_slice(keys->data ? keys->data + pkey.len : NULL, ckey.len);
     return BASE_OK;

@@ -149,10 +149,7 @@ static void on_page_done(struct repl_read *read)
 
 static bool is_table_selected(const struct repli_keyspace_scan *scan, struct base_uuid id)
 {
-    size_t i = 0;
-    while (i < scan->table_count && !base_uuid_equal(scan->tables[i], id))
-        i++;
-    return !scan->tables || i < scan->table_count;
+    return !scan->tables || base_uuids_contain(scan->tables, scan->table_count, id);
 }
 
 /* Returns the wanted table with the smallest id greater than `table_id`, or NULL if there is

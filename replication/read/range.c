@@ -253,10 +253,7 @@ static bool is_in_dcs(const struct repli_range *range, uint16_t member)
 {
     const struct repl_read *read = range->read;
     struct base_slice dc = range->repl->ring->members[member].dc;
-    size_t i = 0;
-    while (i < read->dc_count && !base_slice_equal(read->dcs[i], dc))
-        i++;
-    return i < read->dc_count;
+    return base_slices_contain(read->dcs, read->dc_count, dc);
 }
 
 /* If the read names data centres, restricts the candidates to them and requires all their

@@ -20,17 +20,6 @@
 
 /* Rows. */
 
-static int compare_cell_keys(const struct model_cell *a, const struct model_cell *b)
-{
-    if (a->column != b->column)
-        return a->column < b->column ? -1 : 1;
-    bool a_first = a->flags & MODEL_CELL_COMPLEX_DELETION,
-         b_first = b->flags & MODEL_CELL_COMPLEX_DELETION;
-    if (a_first != b_first)
-        return a_first ? -1 : 1;
-    return base_slice_compare(a->path, b->path);
-}
-
 static bool is_same_cell(const struct model_cell *a, const struct model_cell *b)
 {
     unsigned ignored_flags = MODEL_CELL_OWN_TS; /* this flag affects only the encoding */
@@ -49,9 +38,9 @@ static int put_lacking_cells(struct model_row_builder *b, const struct model_row
     struct model_cell cell, other;
     int more, more_other = model_cells_next(&on_replica, &other);
     while ((more = model_cells_next(&in, &cell)) > 0) {
-        while (more_other > 0 && compare_cell_keys(&other, &cell) < 0)
+        while (more_other > 0 && model_cell_order(&other, &cell) < 0)
             more_other = model_cells_next(&on_replica, &other);
-        if (more_other > 0 && compare_cell_keys(&other, &cell) == 0 && is_same_cell(&other, &cell))
+        if (more_other > 0 && model_cell_order(&other, &cell) == 0 && is_same_cell(&other, &cell))
             continue;
         BASE_TRY(model_row_put_cell(b, &cell));
         *any = true;
@@ -63,13 +52,6 @@ static bool is_same_liveness(const struct model_row *a, const struct model_row *
 {
     return model_row_liveness_ts(a) == model_row_liveness_ts(b) && a->ttl == b->ttl &&
            a->expires_s == b->expires_s;
-}
-
-static bool has_view_liveness_cell(const struct model_row *row)
-{
-    struct model_cells cells = model_cells_begin(row);
-    struct model_cell first;
-    return model_cells_next(&cells, &first) > 0 && first.column == MODEL_COLUMN_VIEW_LIVENESS;
 }
 
 /* Appends a row with the parts of `merged` that `replica_version` (which may be empty) lacks.
@@ -107,7 +89,7 @@ static int put_lacking_row(struct base_slice merged, struct base_slice replica_v
     BASE_TRY(put_lacking_cells(&b, &row, &on_replica, &any));
 
     /* If nothing is lacking, or the row must be sent whole, the row that was begun is discarded. */
-    if (any && !has_view_liveness_cell(&row)) {
+    if (any && !model_row_has_view_liveness(&row)) {
         model_row_end(&b);
         return BASE_OK;
     }
@@ -148,11 +130,6 @@ struct difference {
     struct base_err *err;
 };
 
-static bool supersedes(struct model_deletion a, struct model_deletion b)
-{
-    return a.ts > b.ts || (a.ts == b.ts && a.local_s > b.local_s);
-}
-
 static int advance(struct difference *d, struct side *side)
 {
     return side->source->ops->next(side->source, &side->item, d->err);
@@ -166,8 +143,9 @@ static int track_missing_tombstone(struct difference *d, struct base_slice at)
         d->replica_has_partition
             ? model_deletion_max(d->replica_version.partition.deletion, d->replica_version.open)
             : MODEL_DELETION_NONE;
-    struct model_deletion missing_tombstone =
-        supersedes(d->merged.open, on_replica) ? d->merged.open : MODEL_DELETION_NONE;
+    struct model_deletion missing_tombstone = model_deletion_supersedes(d->merged.open, on_replica)
+                                                  ? d->merged.open
+                                                  : MODEL_DELETION_NONE;
     if (model_deletion_equal(missing_tombstone, d->missing_tombstone))
         return BASE_OK;
 
@@ -289,9 +267,9 @@ static int diff_partition(struct difference *d, struct base_buf *out, size_t *co
     BASE_TRY(put_lacking_row(m->static_row, t->static_row, &d->rows));
     const size_t static_len = d->rows.len;
     BASE_TRY(diff_items(d));
-    return put_partition(d,
-                         supersedes(m->deletion, t->deletion) ? m->deletion : MODEL_DELETION_NONE,
-                         base_slice(d->rows.data, static_len), out, count);
+    return put_partition(
+        d, model_deletion_supersedes(m->deletion, t->deletion) ? m->deletion : MODEL_DELETION_NONE,
+        base_slice(d->rows.data, static_len), out, count);
 }
 
 int repli_repair_compute_difference(struct base_uuid table_id, bool reversed,
@@ -405,8 +383,7 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
     if (rc == BASE_OK) {
         rc = model_merge_open(sources, opened, &options, out, err);
     } else {
-        for (size_t i = 0; i < opened; i++)
-            sources[i]->ops->close(sources[i]);
+        model_sources_close(sources, opened);
     }
 
     free(sources);

@@ -65,8 +65,7 @@ void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
     r->schema = NULL;
     base_arena_reset(&r->arena);
     base_buf_reset(&r->page);
-    if (r->page.cap > KEEP_BYTES_MAX)
-        base_buf_fini(&r->page);
+    base_buf_free_if_large(&r->page, KEEP_BYTES_MAX);
     r->next = repl->reads->replica_reads;
     repl->reads->replica_reads = r;
     repli_read_pools_free_later(repl);

@@ -33,8 +33,7 @@ static int lower_cut(const struct repli_fetch *f, struct base_buf *cut)
     int rc = repli_rank_collect(&f->request.cmd, base_buf_view(&f->page), !rank->keeps_ties, &top);
     if (rc == BASE_OK && top.count == rank->count &&
         (!cut->len || base_slice_compare(top.entries[0]->key, base_buf_view(cut)) < 0)) {
-        base_buf_reset(cut);
-        rc = base_buf_put_slice(cut, top.entries[0]->key);
+        rc = base_buf_set(cut, top.entries[0]->key);
     }
 
     model_top_clear(&top);

@@ -47,7 +47,7 @@ static bool decode_table_ids(struct base_reader *in, uint64_t count, const struc
 static int decode_repaired_ranges(struct base_reader *in, struct base_arena *arena,
                                   struct model_repaired *out)
 {
-    uint64_t tables, count, bound;
+    uint64_t tables, count;
 
     if (!base_get_varint(in, &tables) || !decode_table_ids(in, tables, &out->tables))
         return BASE_E_CORRUPT;
@@ -61,9 +61,8 @@ static int decode_repaired_ranges(struct base_reader *in, struct base_arena *are
 
     /* The bounds alternate between start and end. Ranges may touch, but none may be empty. */
     for (size_t i = 0; i < 2 * count; i++) {
-        if (!base_get_u64le(in, &bound))
+        if (!base_get_i64le(in, &bounds[i]))
             return BASE_E_CORRUPT;
-        bounds[i] = (int64_t)bound;
         if (i && (i % 2 ? bounds[i - 1] >= bounds[i] : bounds[i - 1] > bounds[i]))
             return BASE_E_CORRUPT;
     }
@@ -77,11 +76,9 @@ static int decode_repaired_ranges(struct base_reader *in, struct base_arena *are
 static int decode_end_request(struct replica_step *m, struct base_reader *in)
 {
     struct repl_store_repair *r = &m->repair;
-    uint64_t at;
-    if (!base_get_varint(in, &at) || !base_get_u64le(in, &r->mark.store) ||
+    if (!base_get_zigzag(in, &r->at_s) || !base_get_u64le(in, &r->mark.store) ||
         !base_get_varint(in, &r->mark.place))
         return BASE_E_CORRUPT;
-    r->at_s = base_unzigzag(at);
     struct model_repaired *repaired = NULL;
     size_t cap = 0;
     while (base_reader_left(in)) {
@@ -98,7 +95,6 @@ static int decode_request(struct replica_step *m, struct base_slice body)
 {
     struct repl_store_repair *r = &m->repair;
     struct base_slice own;
-    uint64_t since;
     uint8_t step;
 
     BASE_TRY(base_arena_copy(&m->arena, body, &own));
@@ -112,9 +108,8 @@ static int decode_request(struct replica_step *m, struct base_slice body)
     }
 
     if ((step != REPLI_INCREMENTAL_BEGIN && step != REPLI_INCREMENTAL_END) ||
-        !base_get_varint(&in, &since))
+        !base_get_zigzag(&in, &r->since_s))
         return BASE_E_CORRUPT;
-    r->since_s = base_unzigzag(since);
     m->op.kind = step == REPLI_INCREMENTAL_END ? REPL_STORE_REPAIR_END : REPL_STORE_REPAIR_BEGIN;
     if (step == REPLI_INCREMENTAL_END)
         return decode_end_request(m, &in);

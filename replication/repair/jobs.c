@@ -106,10 +106,8 @@ static bool is_in_dcs(const struct repli_repair_job *job, uint16_t member)
 {
     const struct repl_repair *repair = job->repair;
     struct base_slice dc = job->repl->ring->members[member].dc;
-    size_t i = 0;
-    while (i < repair->dc_count && !base_slice_equal(repair->dcs[i], dc))
-        i++;
-    return job->is_rebuild || !repair->dc_count || i < repair->dc_count;
+    return job->is_rebuild || !repair->dc_count ||
+           base_slices_contain(repair->dcs, repair->dc_count, dc);
 }
 
 /* Returns whether the repair checks any materialized view of the keyspace, which may be NULL. */

@@ -76,8 +76,7 @@ static void close_lookups(struct repli_view_check *c)
 
 static void close_page(struct repli_view_check *c)
 {
-    if (c->page)
-        c->page->ops->close(c->page);
+    model_source_close(c->page);
     c->page = NULL;
 }
 
@@ -334,11 +333,10 @@ static void start_scan(struct repl *repl, struct repli_timer *timer)
 
 bool repli_view_check_includes(const struct repl_repair *repair, const struct model_table *table)
 {
-    for (size_t i = 0; table->view && i < repair->table_count; i++)
-        if (base_uuid_equal(repair->tables[i], table->id) ||
-            base_uuid_equal(repair->tables[i], table->view->table_id))
-            return true;
-    return table->view && !repair->table_count;
+    return table->view &&
+           (!repair->table_count ||
+            base_uuids_contain(repair->tables, repair->table_count, table->id) ||
+            base_uuids_contain(repair->tables, repair->table_count, table->view->table_id));
 }
 
 struct repli_view_check *repli_view_check_start(struct repl *repl,

@@ -47,7 +47,6 @@ static bool get_spans(struct base_reader *in, struct repli_blocks_request *out)
 bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_request *out)
 {
     struct base_reader in = base_reader(body);
-    uint64_t truncated;
     uint8_t kind;
 
     *out = (struct repli_blocks_request){0};
@@ -56,9 +55,8 @@ bool repli_blocks_request_get(struct base_slice body, struct repli_blocks_reques
     out->kind = (enum repli_blocks_kind)kind;
 
     if (kind == REPLI_BLOCKS_OPEN) {
-        if (!base_get_uuid(&in, &out->table_id) || !base_get_varint(&in, &truncated))
+        if (!base_get_uuid(&in, &out->table_id) || !base_get_zigzag(&in, &out->truncated_us))
             return false;
-        out->truncated_us = base_unzigzag(truncated);
         return get_spans(&in, out);
     }
 

@@ -53,8 +53,7 @@ static void write_progress(struct repl *repl)
         base_slice_equal(base_buf_view(&s->progress), base_buf_view(&s->saved)))
         return;
 
-    base_buf_reset(&s->saved);
-    if (base_buf_put_slice(&s->saved, base_buf_view(&s->progress)) != BASE_OK)
+    if (base_buf_set(&s->saved, base_buf_view(&s->progress)) != BASE_OK)
         return;
 
     s->put = (struct repl_meta_op){.kind = REPL_META_PUT,

@@ -145,10 +145,7 @@ static const struct ring_move *find_move(const struct ring_state *ring,
 
 static bool contains_id(const struct base_buf *ids, struct base_uuid id)
 {
-    for (size_t at = 0; at < ids->len; at += sizeof id.bytes)
-        if (memcmp(ids->data + at, id.bytes, sizeof id.bytes) == 0)
-            return true;
-    return false;
+    return base_uuids_contain((const struct base_uuid *)ids->data, ids->len / sizeof id, id);
 }
 
 static bool is_distrusted(const struct repl *repl, uint16_t member)

@@ -119,11 +119,6 @@ static void close_export(struct repli_stream_session *d)
 
 /* Units. */
 
-static uint64_t count_tokens(int64_t after, int64_t upto)
-{
-    return (uint64_t)upto - (uint64_t)after;
-}
-
 /* Returns the token after which the copy still lacks rows of the current table. */
 static int64_t get_stored_token(const struct repli_stream_session *d, const struct repli_copy *copy)
 {
@@ -165,7 +160,7 @@ static void plan_unit(struct repli_stream_session *d)
     /* The unit ends before the shard of the first token that does not fit. */
     for (size_t i = 0; i < d->copy_count && d->upto == INT64_MAX; i++) {
         const int64_t after = get_stored_token(d, d->copies[i]);
-        const uint64_t count = count_tokens(after, d->copies[i]->scan.upto);
+        const uint64_t count = model_count_tokens(after, d->copies[i]->scan.upto);
         if (count > left)
             d->upto = (int64_t)((((uint64_t)after + left + 1) & ~(d->shard_width - 1)) - 1);
         else
@@ -365,7 +360,7 @@ static void advance_scan(struct repli_stream_session *d)
 {
     struct repli_keyspace_scan *scan = &d->copies[d->scanned]->scan;
     const int64_t token = scan->read.more ? model_token_get(scan->read.end_pkey.data) : scan->upto;
-    d->unit_tokens += (double)count_tokens(d->reached, token);
+    d->unit_tokens += (double)model_count_tokens(d->reached, token);
     d->reached = token;
 
     if (token > d->upto) { /* the next unit reads the rest of this page again */
@@ -485,7 +480,7 @@ static void handle_open_reply(struct repli_stream_session *d, struct base_slice 
     if (!d->shard_width && (double)bytes > fmin(get_unit_bytes_min(d), UNIT_BYTES_MAX)) {
         double tokens = 0;
         for (size_t i = 0; i < d->span_count; i++)
-            tokens += (double)count_tokens(d->spans[i].after, d->spans[i].upto);
+            tokens += (double)model_count_tokens(d->spans[i].after, d->spans[i].upto);
         d->shard_width = choose_shard_width(d, (double)bytes / tokens, get_unit_bytes_min(d));
         close_export(d);
         open_unit(d);
@@ -624,7 +619,7 @@ void repli_stream_session_start(struct repli_copy *const *copies, size_t count, 
         struct repli_copy *copy = d->copies[d->copy_count] = copies[d->copy_count];
         copy->state = REPLI_COPY_IMPORTING;
         copy->session = d;
-        d->token_count += (double)count_tokens(copy->scan.after, copy->scan.upto);
+        d->token_count += (double)model_count_tokens(copy->scan.after, copy->scan.upto);
     }
 
     struct base_buf *bufs[] = {&d->place, &d->piece, &d->arrived, &d->body};

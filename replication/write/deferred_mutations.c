@@ -41,8 +41,7 @@ int repli_stamp_epoch(struct base_buf *mutations, uint64_t epoch)
     base_buf_init(&stamped, SIZE_MAX);
     int rc = model_mutations_put_with_epoch(&stamped, base_buf_view(mutations), epoch);
     if (rc == BASE_OK) {
-        base_buf_reset(mutations);
-        rc = base_buf_put_slice(mutations, base_buf_view(&stamped));
+        rc = base_buf_set(mutations, base_buf_view(&stamped));
     }
     base_buf_fini(&stamped);
     return rc;

@@ -353,10 +353,9 @@ static int find_forward_target(const struct repl *repl, const struct repli_forwa
     int found = -1;
     for (size_t i = 0; i < ring->member_count; i++) {
         const struct ring_member *m = &ring->members[i];
-        bool tried =
-            base_uuid_equal(m->host_id, hint->spec.host_id) || repli_is_self(repl, m->host_id);
-        for (unsigned j = 0; j < hint->tried_count; j++)
-            tried |= base_uuid_equal(m->host_id, hint->tried[j]);
+        bool tried = base_uuid_equal(m->host_id, hint->spec.host_id) ||
+                     repli_is_self(repl, m->host_id) ||
+                     base_uuids_contain(hint->tried, hint->tried_count, m->host_id);
         if (tried || m->state != RING_MEMBER_NORMAL || !repl_is_alive(repl, m->host_id))
             continue;
         if (base_slice_equal(m->dc, repl->config.dc))
@@ -495,14 +494,12 @@ static void hints_handle(struct repl *repl, struct repl_inbound *in)
         repli_refuse(repl, in, rc, err.text);
         return;
     }
-    uint64_t deferred_us = 0;
-    if ((in->message.verb == REPL_VERB_HINT_DATED && !base_get_u64le(&reader, &deferred_us)) ||
+    if ((in->message.verb == REPL_VERB_HINT_DATED && !base_get_i64le(&reader, &hint.deferred_us)) ||
         !base_get_uuid(&reader, &hint.host_id)) {
         repli_refuse(repl, in, BASE_E_CORRUPT, "the message is too short");
         return;
     }
     hint.mutations = base_slice(reader.next, base_reader_left(&reader));
-    hint.deferred_us = (int64_t)deferred_us;
     if (repli_is_self(repl, hint.host_id)) /* the sender considers this node down */
         repli_replica_write(repl, in, hint.mutations, NULL); /* apply it directly */
     else

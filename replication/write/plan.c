@@ -72,20 +72,11 @@ static int find_table(struct planner *p, const struct base_uuid *id)
 
 /* Units. */
 
-static bool is_same_set(const struct ring_set *a, const struct ring_set *b)
-{
-    if (a->count != b->count)
-        return false;
-    for (uint16_t i = 0; i < a->count; i++)
-        if (!ring_set_has(b, a->members[i]))
-            return false;
-    return true;
-}
-
 /* Returns whether two range movements, which may be NULL, have the same old and new replicas. */
 static bool is_same_move(const struct ring_move *a, const struct ring_move *b)
 {
-    return a == b || (a && b && is_same_set(&a->from, &b->from) && is_same_set(&a->to, &b->to));
+    return a == b ||
+           (a && b && ring_set_equal(&a->from, &b->from) && ring_set_equal(&a->to, &b->to));
 }
 
 /* Hashes the range's write set, independently of the order of its members. */
@@ -129,7 +120,7 @@ static struct repli_write_unit *find_unit(struct planner *p, const struct ring_r
     /* The first match is the newest unit of this write set. The older ones are full. */
     BASE_HASH_FOREACH_MATCH (struct repli_write_unit, unit, &p->units, hash_write_set(range),
                              by_write_set)
-        if (unit->placement == p->placement && is_same_set(&unit->range->write, &range->write) &&
+        if (unit->placement == p->placement && ring_set_equal(&unit->range->write, &range->write) &&
             is_same_move(unit->range->move, range->move))
             return has_capacity(p, unit, size) ? unit : new_unit(p, range);
     return new_unit(p, range);

@@ -97,11 +97,10 @@ void world_options_print(const struct world_options *o, FILE *out)
     for (size_t i = 1; i <= o->table_count; i++) {
         const struct model_compaction *c = &o->desc[i].compaction;
         fprintf(out,
-                "  table %zu: gc_grace %d s bloom %.2f compressor %d compaction %d %s "
+                "  table %zu: gc_grace %d s bloom %.2f compressor %d compaction %d strategy %d "
                 "thresholds %" PRId64 "-%" PRId64 " min_sstable_size %" PRId64 "\n",
                 i, o->desc[i].gc_grace_s, o->desc[i].bloom_fp_chance, o->desc[i].compressor,
-                c->enabled, model_strategy_get_name(c->strategy), c->min_threshold,
-                c->max_threshold, c->min_sstable_size);
+                c->enabled, c->strategy, c->min_threshold, c->max_threshold, c->min_sstable_size);
     }
     fprintf(out, "  caches: keys %" PRIu64 " rows %" PRIu64 " counters %" PRIu64 "; cached rows",
             o->lsm.caches[LSM_CACHE_KEY].size_max, o->lsm.caches[LSM_CACHE_ROW].size_max,

@@ -24,11 +24,10 @@ static const struct model_type *find_list_type(const struct model_table *table, 
 bool modeli_extends_list(const struct model_table *table, struct base_slice written,
                          uint32_t column)
 {
-    struct model_row row;
+    struct model_cells it;
     struct model_cell cell;
-    if (!written.len || !find_list_type(table, column) || !model_row_decode(written, &row))
+    if (!written.len || !find_list_type(table, column) || !model_cells_open(written, &it))
         return false;
-    struct model_cells it = model_cells_begin(&row);
     while (model_cells_next(&it, &cell) > 0 && cell.column <= column)
         if (cell.column == column && !(cell.flags & MODEL_CELL_DEAD))
             return !(cell.flags & MODEL_CELL_COMPLEX_DELETION);

@@ -287,8 +287,7 @@ static int add_item(struct summary *s, const struct model_item *item)
 
     if (item->kind != MODEL_ITEM_MARKER)
         return BASE_OK;
-    base_buf_reset(&s->last_marker);
-    return base_buf_put_slice(&s->last_marker, item->ckey);
+    return base_buf_set(&s->last_marker, item->ckey);
 }
 
 /* Returns `rc`, after setting a message in `err` if it is an error. */

@@ -125,10 +125,8 @@ static void put_element(struct base_slice text, struct base_buf *out)
 /* Adds `prefix`, and then `text` as a string literal. */
 static void put_string(const char *prefix, struct base_slice text, struct base_buf *out)
 {
-    base_buf_addf(out, "%s'", prefix);
-    for (size_t i = 0; i < text.len; i++)
-        base_buf_addf(out, "%s%c", text.data[i] == '\'' ? "'" : "", text.data[i]);
-    base_buf_add_u8(out, '\'');
+    base_buf_add_str(out, prefix);
+    base_buf_record(out, model_put_in_quotes(out, '\'', text));
 }
 
 static int parse_again(struct base_arena *arena, struct base_buf *text,

@@ -9,7 +9,6 @@
 #include "node/core/core.h"
 
 struct lsm_read_snapshot;
-struct model_read;
 
 /* Lock IDs (id_set.c). */
 

@@ -115,8 +115,7 @@ int nodei_read_entry_compare(const struct nodei_read_entry *entry, struct lsm_ta
         rc = compare_sources(sources, cmd.row_limit, is_same, err);
 
     for (size_t i = 0; i < 2; i++)
-        if (sources[i])
-            sources[i]->ops->close(sources[i]);
+        model_source_close(sources[i]);
     base_arena_fini(&arena);
     return rc;
 }

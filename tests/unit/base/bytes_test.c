@@ -165,6 +165,46 @@ TEST(uuid_text)
     ck_assert(!base_uuid_parse(base_slice_str("123e4567xe89b-12d3-a456-426614174000"), &id));
 }
 
+TEST(uuid_time_and_lists)
+{
+    struct base_uuid ids[2] = {0};
+    base_uuid_set_time(ids[1].bytes, BASE_UUID_UNIX_EPOCH);
+    ck_assert_str_eq(base_uuid_text(ids[1]).text, "13814000-1dd2-11b2-0000-000000000000");
+    ck_assert_uint_eq(base_uuid_get_time(ids[1].bytes), BASE_UUID_UNIX_EPOCH);
+
+    ck_assert(base_uuids_contain(ids, 2, ids[1]));
+    ck_assert(!base_uuids_contain(ids, 1, ids[1]));
+}
+
+TEST(cut_tells_an_empty_rest_from_no_separator)
+{
+    struct base_slice rest = BASE_SLICE_LIT("a/");
+    ck_assert(base_slice_equal(base_slice_cut(&rest, '/'), BASE_SLICE_LIT("a")));
+    ck_assert(rest.data && rest.len == 0);
+
+    rest = BASE_SLICE_LIT("a");
+    ck_assert(base_slice_equal(base_slice_cut(&rest, '/'), BASE_SLICE_LIT("a")));
+    ck_assert_ptr_null(rest.data);
+}
+
+TEST(big_endian_numbers)
+{
+    uint8_t bytes[15];
+    struct base_buf buf = base_buf_fixed(bytes, sizeof bytes);
+    ck_assert_int_eq(base_buf_put_str(&buf, "replaced"), BASE_OK);
+    ck_assert_int_eq(base_buf_set(&buf, BASE_SLICE_LIT("\1")), BASE_OK);
+    ck_assert_int_eq(base_buf_put_be16(&buf, 0x0203), BASE_OK);
+    ck_assert_int_eq(base_buf_put_be32(&buf, 0x04050607), BASE_OK);
+    ck_assert_int_eq(base_buf_put_be64(&buf, 0x08090a0b0c0d0e0f), BASE_OK);
+    ck_assert_mem_eq(bytes, "\1\2\3\4\5\6\7\10\11\12\13\14\15\16\17", sizeof bytes);
+
+    for (size_t len = 1; len <= 8; len++) {
+        const uint64_t expected = UINT64_C(0x0102030405060708) >> 8 * (8 - len);
+        ck_assert_uint_eq(base_get_be(bytes, len), expected);
+        ck_assert_uint_eq(base_slice_prefix64(base_slice(bytes, len)), expected << 8 * (8 - len));
+    }
+}
+
 TEST(arena_alignment_and_reset)
 {
     struct base_arena arena;

@@ -13,9 +13,15 @@
 static struct model_options make_map(enum model_strategy strategy, const char *name,
                                      const char *value)
 {
+    static const char *const strategy_names[MODEL_STRATEGY_COUNT] = {
+        [MODEL_STRATEGY_SIZE_TIERED] = "SizeTieredCompactionStrategy",
+        [MODEL_STRATEGY_LEVELED] = "LeveledCompactionStrategy",
+        [MODEL_STRATEGY_TIME_WINDOW] = "TimeWindowCompactionStrategy",
+        [MODEL_STRATEGY_UNIFIED] = "UnifiedCompactionStrategy",
+    };
     static struct model_option items[2];
-    items[0] = (struct model_option){BASE_SLICE_LIT("class"),
-                                     base_slice_str(model_strategy_get_name(strategy))};
+    items[0] =
+        (struct model_option){BASE_SLICE_LIT("class"), base_slice_str(strategy_names[strategy])};
     items[1] = (struct model_option){base_slice_str(name), base_slice_str(value)};
     return (struct model_options){items, 2};
 }
