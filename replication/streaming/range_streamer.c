@@ -378,7 +378,11 @@ static void prepare(struct repli_keyspace_scan *scan)
             scan->cmd.token_after = scan->upto - 1;
     }
 
-    repli_keyspace_scan_prepare_copy(scan, copy->is_imported && scan->table_after < resumed);
+    /* A comparison omits the versions that local rows supersede. A new replica must apply those of
+     * a table with views, because it cannot otherwise remove their view rows. */
+    const bool may_compare = !scan->table->view_count || ring_set_has(&move->from, self);
+    repli_keyspace_scan_prepare_copy(scan, may_compare && copy->is_imported &&
+                                               scan->table_after < resumed);
     scan->read.consistency = is_single_source || model_keyspace_is_diagnostic(scan->keyspace)
                                  ? BASE_CL_ONE
                                  : BASE_CL_EACH_QUORUM;

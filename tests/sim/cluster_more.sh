@@ -8,4 +8,5 @@ tests/sim/cluster_sim --scene database --seed 1362 --runs 1 --quiet || exit # a 
 for seed in 180 339; do # a coordinator leaves the cluster while a replica of its write is silent
     tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
 done
+tests/sim/cluster_sim --seed 442 --runs 1 --quiet || exit # a resumed copy of a table with views
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet

@@ -594,9 +594,17 @@ static void write_locally(struct cluster_node *node)
     writes_fini(count);
 }
 
-/* A joining node overwrites and deletes rows before it streams them from their only replica. */
-TEST(streamed_rows_update_views)
+static bool has_requested_rows(struct cluster_world *world, void *ctx)
 {
+    (void)ctx;
+    return world->net.bytes_by_verb[REPL_VERB_COPY] > 0;
+}
+
+/* A joining node overwrites and deletes rows before it streams them from their only replica. In the
+ * second case it restarts after it has imported the views, and before it has read their table. */
+TEST_LOOP(streamed_rows_update_views, 0, 2)
+{
+    const bool restarts = _i == 1;
     copies = 1;
     last_node_joins = vl.no_ttl = true;
     for (seed = test_seed(1); test_has_seed(seed, 5); seed++) {
@@ -605,11 +613,19 @@ TEST(streamed_rows_update_views)
         write_many(false);
         struct cluster_node *joining_node = &w.nodes[NODES - 1];
         joining_node->outside = false;
+        w.options.lost_verb = restarts ? REPL_VERB_COPY : 0;
         start_all();
         ck_assert(cluster_run_until(&w, is_range_moving, joining_node, 60 * CLUSTER_S));
         vl.ts_base = 20;
         write_locally(joining_node);
         vl.ts_base = 0;
+        if (restarts) {
+            ck_assert(cluster_run_until(&w, has_requested_rows, NULL, 60 * CLUSTER_S));
+            cluster_run(&w, CLUSTER_S);
+            cluster_node_kill(joining_node, false);
+            w.options.lost_verb = 0;
+            start_all();
+        }
         ck_assert(cluster_run_until(&w, cluster_all_members_serve, NULL, 120 * CLUSTER_S));
         settle();
         compare(NODES);
