@@ -1,6 +1,6 @@
 /* Discovery of members that have restarted at other addresses (docs/decisions/0048).
  *
- * While some member is down, this node periodically exchanges LOCATE with the seeds, with one live
+ * While a member is down or lags, this node regularly exchanges LOCATE with the seeds, with one live
  * member, and with any node that listens at the recorded address of a missing member. Both sides
  * send their own address and their routes. A route is a member's new address that the metadata log
  * does not record yet (replication/core/addresses.h). Once a majority of the voters reach each
@@ -11,8 +11,8 @@
  *     cannot divert that node's traffic.
  *  2. A member's report of its own address replaces any route. A second-hand report must be of a
  *     later generation, that is, a later start of that member.
- *  3. Nothing is sent while all members are up, except that a cluster's only member keeps checking
- *     whether its seeds have formed another cluster. */
+ *  3. Nothing is sent while all members are up and keep pace with the log, except that a cluster's
+ *     only member keeps checking whether its seeds have formed another cluster. */
 #include "base/clock.h"
 #include "base/log.h"
 #include "replication/core/addresses.h"
@@ -31,6 +31,7 @@ struct repli_locator {
     struct repli_timer round;
     unsigned quick_rounds; /* remaining rounds that run at the short interval */
     size_t next_probe;     /* index of the member whose recorded address is considered next */
+    uint64_t round_epoch;  /* this node's epoch at the previous round, or 0 during quick rounds */
 };
 
 static bool is_missing(const struct repl *repl, const struct ring_member *member)
@@ -44,6 +45,18 @@ bool repl_needs_seeds(const struct repl *repl)
         if (is_missing(repl, &repl->ring->members[i]))
             return true;
     return repl->ring->member_count == 0;
+}
+
+/* Returns true if a live member still lacks an entry that this node had a round ago. The entry may
+ * record this node's new address, without which that member cannot fetch it from here. */
+static bool has_lagging_member(const struct repl *repl)
+{
+    for (size_t i = 0; i < repl->ring->member_count; i++) {
+        const struct repl_peer_info info = repli_gossip_get(repl, repl->ring->members[i].host_id);
+        if (info.alive && info.epoch < repl->locator->round_epoch)
+            return true;
+    }
+    return false;
 }
 
 static bool is_sole_member_with_seeds(const struct repl *repl)
@@ -272,8 +285,10 @@ static void round_fired(struct repl *repl, struct repli_timer *timer)
     base_buf_init(&body, BODY_LEN_MAX);
     if (is_sole_member_with_seeds(repl))
         probe_for_rivals(repl);
-    else if (repl_needs_seeds(repl) && put_body(repl, &body) == BASE_OK)
+    else if ((repl_needs_seeds(repl) || has_lagging_member(repl)) &&
+             put_body(repl, &body) == BASE_OK)
         run_round(repl, &body);
+    l->round_epoch = l->quick_rounds ? 0 : repl_epoch(repl);
     base_buf_fini(&body);
     schedule_round(repl);
 }
