@@ -503,13 +503,23 @@ static void metadata_handle(struct repl *repl, struct repl_inbound *in)
 
 /* Lifecycle. */
 
+/* Returns true if this member has accepted a value for the next entry from a proposer that is now
+ * down. The value may have been chosen without any live node knowing, as when a member records its
+ * own departure and exits. */
+static bool has_orphaned_value(const struct repl *repl)
+{
+    const struct repli_acceptor_record *now = &repl->metadata->acceptor.now;
+    return now->epoch > repl_epoch(repl) && now->accepted.round &&
+           !repl_is_alive(repl, now->accepted.host_id) && repli_join_owns_host_id(repl);
+}
+
 /* Compares the local epoch with those in gossip, in case the messages that carried a higher one
- * were lost. Also resumes a quorum recovery that this node has accepted and whose outcome it does
- * not know. */
+ * were lost. Also completes an orphaned value, or a quorum recovery that this node has accepted and
+ * whose outcome it does not know. */
 static void epoch_check_fired(struct repl *repl, struct repli_timer *timer)
 {
     repli_timer_arm_after(repl, timer, EPOCH_CHECK_INTERVAL_NS);
-    if (repli_quorum_recovery_in_doubt(repl))
+    if (repli_quorum_recovery_in_doubt(repl) || has_orphaned_value(repl))
         repli_metadata_start_recovery_round(repl);
     struct base_uuid peer_id = {0};
     uint64_t greatest = repl_epoch(repl);

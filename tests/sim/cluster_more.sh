@@ -9,4 +9,7 @@ for seed in 180 339; do # a coordinator leaves the cluster while a replica of it
     tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
 done
 tests/sim/cluster_sim --seed 442 --runs 1 --quiet || exit # a resumed copy of a table with views
+for seed in 417 2713; do # the entry that ends an upgrade is its proposer's new address, or its departure
+    tests/sim/cluster_sim --seed $seed --runs 1 --quiet || exit
+done
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet
