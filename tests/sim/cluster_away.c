@@ -1,8 +1,8 @@
 /* Long outages (cluster_away.h). */
 #include "tests/sim/cluster_away.h"
 
-#include "base/clock.h"
 #include "lsm/lsm.h"
+#include "replication/repair/repair_private.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/sim/cluster_members.h"
@@ -11,9 +11,6 @@
 #define ORDERS_MAX 60
 #define ORDERS_AMONG_FAULTS 20
 #define FOREVER_NS (1000000 * CLUSTER_S)
-/* The time that auto repair records is this much earlier than its start
- * (replication/repair/auto_repair.c). */
-#define LATE_S 3600
 
 void ca_leave(struct cluster_world *w, struct cf_faults *faults)
 {
@@ -99,11 +96,16 @@ void ca_compact_all(struct cluster_world *w)
     }
 }
 
-void ca_pass(struct cluster_world *w, struct cl_load *load, uint64_t for_ns)
+static void finish_requests(struct cluster_world *w, struct cl_load *load)
 {
     cl_stop(load);
     if (!cluster_run_until(w, cl_is_idle, load, 60 * CLUSTER_S))
         cluster_fail(w, "a client's request did not finish");
+}
+
+void ca_pass(struct cluster_world *w, struct cl_load *load, uint64_t for_ns)
+{
+    finish_requests(w, load);
     for (uint64_t passed = 0; passed < for_ns; passed += STEP_NS) {
         cluster_run(w, STEP_NS);
         ca_compact_all(w);
@@ -116,18 +118,30 @@ void ca_return(struct cluster_world *w)
         w->nodes[i].apart = false;
 }
 
+/* Returns the time by which the node dates its latest run of auto repair, or 0 if its process has
+ * begun none. The node's wall clock cannot tell whether a run is new: it counts whole seconds here,
+ * and a node whose clock is far off dates its runs by the cluster's time. */
+static int64_t get_latest_run_s(const struct cluster_node *node)
+{
+    return cluster_node_is_up(node) && node->repl->repairs ? node->repl->repairs->began_s : 0;
+}
+
 struct since {
     const struct cl_load *load;
-    int64_t *began_s; /* by each node's own clock */
+    int64_t *old_run_s; /* each node's latest run when the last request had finished */
 };
 
+/* Returns whether every member has begun a new run, and the metadata log records that run. */
 static bool all_have_repaired(struct cluster_world *w, void *ctx)
 {
     const struct since *since = ctx;
     const struct ring_state *ring = since->load->log.ring;
     for (size_t i = 0; i < w->options.nodes; i++) {
-        int member = ring_member_find(ring, w->nodes[i].host_id);
-        if (member < 0 || ring->members[member].repaired_s < since->began_s[i])
+        const int member = ring_member_find(ring, w->nodes[i].host_id);
+        const int64_t run_s = get_latest_run_s(&w->nodes[i]);
+        if (member < 0 || !run_s || run_s == since->old_run_s[i] ||
+            w->nodes[i].repl->repairs->auto_repair_running ||
+            ring->members[member].repaired_s < run_s)
             return false;
     }
     return true;
@@ -135,13 +149,15 @@ static bool all_have_repaired(struct cluster_world *w, void *ctx)
 
 void ca_await_repairs(struct cluster_world *w, struct cl_load *load)
 {
-    struct since since = {load, cluster_must(calloc(w->options.nodes, sizeof *since.began_s))};
-    for (size_t i = 0; i < w->options.nodes; i++) {
-        cluster_node_sync_clock(&w->nodes[i]);
-        since.began_s[i] = base_clock_wall_s(&w->nodes[i].clock.base) - LATE_S;
-    }
+    /* A run need not deliver a write that was acknowledged after it began. */
+    finish_requests(w, load);
+
+    struct since since = {load, cluster_must(calloc(w->options.nodes, sizeof *since.old_run_s))};
+    for (size_t i = 0; i < w->options.nodes; i++)
+        since.old_run_s[i] = get_latest_run_s(&w->nodes[i]);
+
     if (!cluster_run_until(w, all_have_repaired, &since, 2 * w->options.config.repair_interval_ns))
         cluster_fail(w, "who was away is back, and replicas are not compared by themselves");
-    free(since.began_s);
+    free(since.old_run_s);
     load->model.compared = true;
 }

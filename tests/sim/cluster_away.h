@@ -17,8 +17,8 @@ void ca_compact_all(struct cluster_world *w);
 void ca_pass(struct cluster_world *w, struct cl_load *load, uint64_t for_ns);
 /* Reconnects the nodes that were cut off. Killed nodes are restarted by cf_heal(). */
 void ca_return(struct cluster_world *w);
-/* Waits until every member has repaired its ranges again. Fails the run after two repair
- * intervals. */
+/* Stops the clients, and waits until every member has completed a repair that began after their
+ * last request had finished. Fails the run after two repair intervals. */
 void ca_await_repairs(struct cluster_world *w, struct cl_load *load);
 
 /* A backup of one node's disk. */

@@ -12,4 +12,7 @@ tests/sim/cluster_sim --seed 442 --runs 1 --quiet || exit # a resumed copy of a 
 for seed in 417 2713; do # the entry that ends an upgrade is its proposer's new address, or its departure
     tests/sim/cluster_sim --seed $seed --runs 1 --quiet || exit
 done
+for seed in 967 2085; do # auto repair just before the last write, and on a node whose clock is far ahead
+    tests/sim/cluster_sim --seed $seed --runs 1 --quiet || exit
+done
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet

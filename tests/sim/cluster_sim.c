@@ -166,7 +166,6 @@ static void go_away(struct cluster_world *w, const struct run *r, const struct s
     leave_and_return(w, r, s, load, faults);
     cl_begin(load); /* clients run while the returned nodes are still behind */
     safety_phase(w, r, s, load);
-    cl_stop(load);
     ca_await_repairs(w, load);
 }
 
@@ -195,7 +194,6 @@ static void regain_ranges(struct cluster_world *w, const struct run *r, const st
     ca_return(w);
     cf_heal(faults);
     safety_phase(w, r, s, load);
-    cl_stop(load);
     ca_await_repairs(w, load);
 }
 
@@ -211,7 +209,6 @@ static void restore_old_copy(struct cluster_world *w, const struct run *r, const
     ca_restore(load, &backup);
     cl_begin(load);
     safety_phase(w, r, s, load);
-    cl_stop(load);
     ca_await_repairs(w, load);
 }
 
