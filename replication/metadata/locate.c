@@ -1,6 +1,6 @@
 /* Discovery of members that have restarted at other addresses (docs/decisions/0048).
  *
- * While a member is down or lags, this node regularly exchanges LOCATE with the seeds, with one live
+ * While a member is down or lags, this node keeps exchanging LOCATE with the seeds, with one live
  * member, and with any node that listens at the recorded address of a missing member. Both sides
  * send their own address and their routes. A route is a member's new address that the metadata log
  * does not record yet (replication/core/addresses.h). Once a majority of the voters reach each
