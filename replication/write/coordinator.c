@@ -1,6 +1,7 @@
 /* The write coordinator (Cassandra: StorageProxy). Plans a write, sends it to the replicas, counts
  * acknowledgments, answers the client and stores hints for replicas that missed it
- * (replication/write/README.md).
+ * (replication/write/README.md). The file is not split, because sending, answering and hinting all
+ * advance the same slots of one op, and the invariants below span the three.
  *
  * Invariants:
  *  1. A request is answered exactly once, and never before its consistency level is met or can no
