@@ -257,9 +257,10 @@ static int segment_rewrite(struct replay *r, struct lsmi_segment *segment, uint6
  * as synced is therefore written again and then synced. */
 static int make_durable(struct replay *r, struct base_err *err)
 {
-    /* New records will also report the last END as synced. Nothing proves that it is: a stop may
-     * have flushed every table, and then failed to sync that record. */
-    if (r->synced_max >= r->dirty && r->synced_max >= r->sealed)
+    /* New records will also report the last END as synced. A stop may have failed to sync it, but
+     * `known_end` reaches a segment only after a successful stop. */
+    const bool is_clean = !r->torn && r->sealed >> 32 <= r->log->known_end >> 32;
+    if (r->synced_max >= r->dirty && (is_clean || r->synced_max >= r->sealed))
         return BASE_OK;
     uint64_t first = r->synced_max >> 32;
     for (struct lsmi_segment *segment = r->log->oldest; segment; segment = segment->next) {

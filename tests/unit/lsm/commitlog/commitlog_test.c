@@ -113,6 +113,53 @@ TEST(test_record)
     }
 }
 
+/* Opens the log as a node does, which knows where its last successful close left it. */
+static struct lsmi_log *reopen(struct sim_fs *fs, uint64_t low, uint64_t known_end)
+{
+    struct base_err err;
+    struct lsmi_log *log;
+    struct seen seen = {0};
+    const struct lsmi_log_config config = config_of(fs, low);
+    ck_ok(lsmi_log_open(&config, &log, &err), err);
+    lsmi_log_expect_end(log, known_end);
+    ck_ok(lsmi_log_replay(log, &(struct lsmi_log_sink){.apply = see, .ctx = &seen}, &err), err);
+    return log;
+}
+
+/* All groups have been flushed, so nothing but the END record depends on the close's last sync. */
+TEST_LOOP(test_end_record_after_a_close, 0, 64)
+{
+    const bool does_sync_fail = _i > 0;
+    struct base_err err;
+    struct sim_fs *fs = fs_new((uint64_t)_i);
+    struct lsmi_log *log = reopen(fs, 0, 0);
+    uint64_t position;
+
+    ck_ok(append(log, 0, 1000, &position, &err), err);
+    ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
+    const uint64_t end = lsmi_log_get_end(log);
+    sim_fs_fail(fs, SIM_FS_SYNC, 0, does_sync_fail, BASE_E_IO);
+    ck_assert_int_eq(lsmi_log_close(log, &err), does_sync_fail ? BASE_E_IO : BASE_OK);
+    sim_fs_clear_faults(fs);
+
+    /* A start after a successful close changes no file. */
+    const uint64_t changes = sim_fs_count(fs, SIM_FS_CHANGING);
+    log = reopen(fs, end, does_sync_fail ? 0 : end);
+    ck_assert(does_sync_fail || sim_fs_count(fs, SIM_FS_CHANGING) == changes);
+
+    /* The next record reports the END as synced, so the END must survive a power cut. */
+    ck_ok(append(log, 1, 8, &position, &err), err);
+    ck_ok(lsmi_log_sync(log, UINT64_MAX, &err), err);
+    sim_fs_crash(fs);
+    (void)!lsmi_log_close(log, NULL);
+
+    struct seen seen;
+    ck_ok(open_log(fs, end, &log, &seen, &err), err);
+    ck_assert_uint_eq(seen.last, 1);
+    ck_ok(lsmi_log_close(log, &err), err);
+    sim_fs_free(fs);
+}
+
 TEST(test_unknown_record_kinds)
 {
     /* Replaces the segment's END record with a record of an unknown kind. */
