@@ -208,11 +208,10 @@ static int plan_keyspace(struct repli_repair_job *job, const struct model_keyspa
         return BASE_E_NOMEM;
 
     /* A range with a single replica is normally skipped, because there is nothing to compare it
-     * with. A full repair includes it if the keyspace has materialized views, because the views can
-     * still disagree with a base table that has lost rows. A rebuild includes it in order to report
-     * that it has no source. */
-    const unsigned replicas_min =
-        job->is_rebuild || (repair->full && has_views(job, keyspace)) ? 1 : 2;
+     * with. It is included if the keyspace has materialized views, because they may keep versions
+     * that the base table has lost, or that only a former replica had. A rebuild includes it in
+     * order to report that it has no source. */
+    const unsigned replicas_min = job->is_rebuild || has_views(job, keyspace) ? 1 : 2;
 
     int64_t after = INT64_MIN;
     for (size_t i = 0; i < placement->range_count; i++) {

@@ -568,6 +568,7 @@ static void write_locally(struct cluster_node *node)
     const struct model_keyspace *lab = model_schema_keyspace(repl_schema(repl), S("lab"));
     size_t count = WRITES;
     cluster_node_sync_clock(node);
+    vl.now_s = base_clock_wall_s(&node->clock.base);
     repli_event_begin(repl);
     for (size_t i = 0; i < count; i++) {
         struct write *t = &writes[i];
@@ -633,4 +634,37 @@ TEST_LOOP(streamed_rows_update_views, 0, 2)
     }
     copies = 0;
     last_node_joins = vl.no_ttl = false;
+}
+
+static bool have_moves_ended(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return repl_ring(world->nodes[0].repl)->moves_count == 0;
+}
+
+/* Each replica has versions that no other has, when the replication factor is lowered. The one that
+ * remains never sees those that are superseded, so only a repair can delete their view rows. */
+TEST_LOOP(lowering_the_factor_updates_views, 2, NODES + 1)
+{
+    copies = (unsigned)_i;
+    vl.no_ttl = true;
+    for (seed = test_seed(1); test_has_seed(seed, 5); seed++) {
+        begin(BASE_COUNT(views), false);
+        ck_assert(cluster_run_until(&w, are_built, NULL, 120 * CLUSTER_S)); /* a build repairs */
+        vl.partitions = 8;
+        for (size_t i = 0; i < NODES; i++)
+            write_locally(&w.nodes[i]);
+        settle();
+
+        change_schema("ALTER KEYSPACE lab WITH replication = {'class': 'SimpleStrategy', "
+                      "'replication_factor': 1}");
+        ck_assert(cluster_run_until(&w, have_moves_ended, NULL, 120 * CLUSTER_S));
+        settle();
+        run_repair(NULL, false);
+        settle();
+        compare(NODES);
+        end();
+    }
+    copies = 0;
+    vl.no_ttl = false;
 }
