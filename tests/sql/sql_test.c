@@ -12,7 +12,8 @@
  *   .changes         show changes() after the next statement
  *   .compact         flush and compact all tables, unless they are in a cluster
  *   .lenient TABLE   make a CQL table one of release 0.5.0, which is not strict
- *   .rows N          retry the next statement for up to 10 s until it returns N rows (views lag)
+ *   .rows N          retry the next statement for up to 10 s until it returns N rows, because
+ *                    views lag, and Apache Cassandra builds its indexes in the background
  *
  * If RINGLET_CONNECT=URL is set, the tables are stored in that cluster, and its keyspace `lab` is
  * dropped first (tests/proc/foreign_test). If RINGLET_DIRECTORY=DIR is set, they are stored in that

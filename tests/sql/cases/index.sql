@@ -9,10 +9,12 @@ SELECT ringlet_cql('CREATE INDEX ON lab.r (s)');
 .reopen
 .plan
 SELECT a, c FROM r WHERE v = 3;
+.rows 10
 .sort
 SELECT a, c, v, w FROM r WHERE v = 3;
 .sort
 SELECT a, c, v FROM r WHERE v = '3' AND w > 'w15';
+.rows 1
 SELECT count(*), min(c), max(c) FROM r WHERE s = 'seven';
 SELECT count(*) FROM r WHERE s = 'seven' AND v = 6;
 SELECT count(*) FROM r WHERE v = 3.5;
@@ -38,11 +40,17 @@ CREATE VIRTUAL TABLE f USING ringlet(keyspace='lab', p INT, q INT, c INT, s INT 
 SELECT ringlet_cql('CREATE INDEX ON lab.f (' || column1 || ')') FROM (VALUES ('q'), ('c'), ('s'), ('v'), ('w'));
 INSERT INTO f VALUES (1, 1, 1, 7, 5, ''), (1, 1, 2, 7, 6, 'x');
 INSERT INTO f(p, q, s) VALUES (2, 1, 8);
+.rows 1
 SELECT c FROM f WHERE p = 1 AND q = 1 AND (v, v) = (5, 5);
 SELECT c FROM f WHERE p = 1 AND q = 1 AND (v, v) = (5, 6);
+.rows 1
 SELECT c FROM f WHERE p = 1 AND q = 1 AND (c, c, q) = (2, 2, 1);
+.rows 1
 SELECT c FROM f WHERE p = 1 AND q = 1 AND c IN (1, 2) AND v = 6 AND w = 'x';
+.rows 1
 SELECT c FROM f WHERE p = 1 AND q = 1 AND c > 1 AND s = 7;
+.rows 1
 SELECT c FROM f WHERE w = '';
 SELECT count(*) FROM f WHERE w = hex(zeroblob(40000));
+.rows 1
 SELECT count(*) FROM f WHERE q = 1 AND allow_filtering = 1;
