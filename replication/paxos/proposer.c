@@ -97,7 +97,7 @@ struct repli_proposal {
     /* The ballot under which we first proposed it, and hash_replicas at that time. */
     uint64_t first_own_ballot, own_replicas_hash;
     struct repli_timer deadline, retry_timer, straggler_timer;
-    uint64_t started_ns;
+    uint64_t started_ns, round_began_ns;
     size_t admitted;                /* bytes charged by repli_admit() */
     struct repl_reservation memory; /* for the rows in the promises */
 };
@@ -294,6 +294,7 @@ static void begin_round(struct repl *repl, struct repli_proposal *p)
         return;
     }
 
+    p->round_began_ns = repli_now(repl);
     repli_round_next_ballot(repl, &p->round);
     if (repli_round_prepare(repl, &p->round,
                             (p->deep ? REPLI_PREPARE_DEEP : 0u) |
@@ -708,6 +709,21 @@ static void finish_accept(struct repl *repl, struct repli_proposal *p, bool leve
     }
 }
 
+/* Returns how long a proposal waits after a competitor has overtaken it. Between data centres, the
+ * lease of a promise can end before its ACCEPT arrives, so two proposers that retried at once would
+ * overtake each other until their deadlines. The loser therefore leaves the winner as much time as
+ * its own round has taken, which is at least one round trip. It does not wait if some replicas have
+ * accepted its first ACCEPT, because the winner's may have split the votes in the same way. */
+static uint64_t get_backoff_ns(struct repl *repl, const struct repli_proposal *p)
+{
+    const uint64_t round_ns = repli_now(repl) - p->round_began_ns;
+    const bool is_first_split = p->round.ballot == p->first_own_ballot &&
+                                repli_round_count_votes(&p->round, REPLI_VOTE_AGREED) > 0;
+    if (p->phase != PHASE_ACCEPT || !repl->has_several_dcs || is_first_split)
+        return 0;
+    return round_ns < REPLI_PAXOS_RECOVER_NS ? round_ns : REPLI_PAXOS_RECOVER_NS;
+}
+
 /* Handles a phase that can no longer reach a majority, usually by retrying with a higher ballot. */
 static void on_rejected(struct repl *repl, struct repli_proposal *p)
 {
@@ -743,7 +759,9 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
     } else {
         if (p->write && has_competitor)
             repli_contention_queue_enter(repl, &p->round, &p->retry_timer);
-        const uint64_t wait_ns = repli_contention_queue_wait_ns(repl, &p->round);
+        uint64_t wait_ns = repli_contention_queue_wait_ns(repl, &p->round);
+        if (!wait_ns && has_competitor)
+            wait_ns = get_backoff_ns(repl, p);
         if (wait_ns)
             release_promises(repl, p);
         schedule_retry(repl, p,

@@ -519,6 +519,30 @@ TEST_LOOP(local_read_sees_the_write_after_a_power_cut, 0, 5)
     wt_end();
 }
 
+/* A round trip between the data centres outlasts the lease of a promise. Two proposers start at
+ * various intervals, in one data centre or in both, and must not keep overtaking each other. */
+TEST_LOOP(distant_proposers_do_not_overtake_each_other_forever, 0, 4)
+{
+    static const size_t coordinators[][2] = {{0, 0}, {0, 2}, {DC_CLIENT, DC_CLIENT}, {0, 1}};
+    begin_two_dcs(1, use_long_timeout);
+    w.options.dc_delay_ns = 125 * CLUSTER_MS;
+    for (int k = 0; k < 25; k++) {
+        struct wt_write t[2];
+        const uint64_t began_ns = w.now_ns;
+        begin_cas(&t[0], coordinators[_i][0], k, NULL, "a", BASE_CL_QUORUM);
+        cluster_run(&w, (uint64_t)k * 10 * CLUSTER_MS);
+        begin_cas(&t[1], coordinators[_i][1], k, NULL, "b", BASE_CL_QUORUM);
+
+        const int first = wt_finish(&t[0]), second = wt_finish(&t[1]);
+        ck_assert_uint_lt(w.now_ns - began_ns, 10 * CLUSTER_S);
+        ck_assert(first != BASE_OK || second != BASE_OK);
+        ck_assert_str_ne(wt_look(0, k, BASE_CL_SERIAL), "");
+        wt_write_fini(&t[0]);
+        wt_write_fini(&t[1]);
+    }
+    wt_end();
+}
+
 /* Local reads do not wait for accepted values, so an acknowledged write must be in the tables of as
  * many replicas as its level says. */
 TEST_LOOP(level_is_written_before_the_answer_in_two_dcs, 0, 4)
