@@ -19,6 +19,9 @@
 
 enum { HEAD, OBJECTS };
 #define RESUMPTION_MAX_NS (15 * CLUSTER_S)
+/* After its checkpoint, a writer performs up to seven steps of garbage collection on a small
+ * database. Each takes seven round trips: one to read, two to delete and four for a swap. */
+#define COLLECTION_ROUND_TRIPS (7 * 7)
 #define TIMEOUT_NS (CLUSTER_S / 2) /* the shortest of features/pages/store.c */
 #define OPTIONS " WITH speculative_retry = 'MIN(99p,50ms)'" /* as in features/pages/tables.c */
 #define BUFFER_MAX (16u << 20)
@@ -481,6 +484,11 @@ static int call_leader(struct pages_store *store, const struct model_db_request 
     else if (rc != BASE_E_CONDITION && (!route || *leader == call.replica))
         ++*leader;
 
+    /* As in features/pages/store.c, the last replica is followed by the first. A coordinator sends
+     * all requests for a place beyond the last to one replica, which may be the sick one. */
+    if (route && rc != BASE_OK)
+        *leader %= count_replicas(store);
+
     /* A machine without power does not close its connections. */
     if (r.node->power_off)
         dbs_sleep(w, CLUSTER_S);
@@ -623,8 +631,10 @@ void wl_stop_database(struct wl_mix *mix)
      * Nor has a slow uptime, with which a leader holds each request eight times as long. */
     struct cluster_world *w = state->run->w;
     const uint64_t began_ns = w->now_ns;
+    const uint64_t limit_ns = RESUMPTION_MAX_NS * (w->options.has_slow_uptime ? 8 : 1) +
+                              COLLECTION_ROUND_TRIPS * 2 * w->options.dc_delay_ns;
     dbs_check_commits(state->clients, 1, 0);
-    if (w->now_ns - began_ns > RESUMPTION_MAX_NS * (w->options.has_slow_uptime ? 8 : 1))
+    if (w->now_ns - began_ns > limit_ns)
         cluster_fail(w, "the first commit after the faults has taken %" PRIu64 " ms",
                      (w->now_ns - began_ns) / CLUSTER_MS);
 }
