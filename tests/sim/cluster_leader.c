@@ -2,6 +2,7 @@
  * what a leader or an acceptor must remember. */
 #include "replication/leader/leader_private.h"
 #include "replication/paxos/paxos_private.h"
+#include "ring/members.h"
 #include "tests/sim/cluster_world.h"
 
 struct cluster_node *cluster_find_leader(struct cluster_world *w)
@@ -13,6 +14,18 @@ struct cluster_node *cluster_find_leader(struct cluster_world *w)
             return node;
     }
     return NULL;
+}
+
+bool cluster_awaits_skipped_lease(struct cluster_world *w)
+{
+    for (struct cluster_node *node = w->nodes; node < w->nodes + w->options.nodes; node++) {
+        const struct repl *repl = cluster_node_is_up(node) ? node->repl : NULL;
+        if (repl && !repl->has_several_dcs && repl->ring->former_member_count &&
+            repl->stats.metadata_checkpoints &&
+            repl->paxos->unknown_leases_until_ns > repli_now(repl) + 2 * MODEL_DB_LEASE_NS)
+            return true;
+    }
+    return false;
 }
 
 static void spoil_leader(struct repli_leader *leader, enum cluster_canary canary)

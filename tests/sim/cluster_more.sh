@@ -8,6 +8,11 @@ tests/sim/cluster_sim --scene database --seed 1362 --runs 1 --quiet || exit # a 
 for seed in 180 339; do # a coordinator leaves the cluster while a replica of its write is silent
     tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
 done
+# 87, 96 and 417: a sick replica while the ring changes. 229: garbage collection across an ocean.
+# 241: distant proposers overtake each other. 375: a wait for a long lease beside a sick node.
+for seed in 87 96 229 241 375 417; do
+    tests/sim/cluster_sim --scene database --seed $seed --runs 1 --quiet || exit
+done
 tests/sim/cluster_sim --seed 442 --runs 1 --quiet || exit # a resumed copy of a table with views
 for seed in 417 2713; do # the entry that ends an upgrade is its proposer's new address, or its departure
     tests/sim/cluster_sim --seed $seed --runs 1 --quiet || exit

@@ -361,6 +361,9 @@ BASE_MUST int cluster_store_read(struct cluster_node *node, const struct model_r
                                  struct model_source **out, struct base_err *err);
 /* Returns a running node that has the standing ballot of a leader, or NULL. */
 struct cluster_node *cluster_find_leader(struct cluster_world *w);
+/* Returns true if a running node makes no promises for a head, because it has skipped epochs in
+ * which a data centre may have left, and with it a leader that has a long lease. */
+bool cluster_awaits_skipped_lease(struct cluster_world *w);
 /* Applies a canary of the leader before the running node handles an event, or `in` unless that is
  * NULL. */
 void cluster_spoil_leader(struct cluster_node *node, const struct repl_inbound *in);

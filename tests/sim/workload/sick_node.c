@@ -117,7 +117,13 @@ static void on_tick(struct cluster_world *w, struct cluster_event *event)
     s->seen_commits = *s->commits;
     if (w->now_ns - s->commit_ns > s->pause_max_ns)
         s->pause_max_ns = w->now_ns - s->commit_ns;
-    if (s->pause_max_ns > PAUSE_MAX_NS + (s->has_pinned_writer ? EVICTION_NS : 0))
+
+    /* The wait for a long lease extends only the pause in which it falls. */
+    if (cluster_awaits_skipped_lease(w))
+        s->lease_wait_ns = w->now_ns;
+    const uint64_t limit_ns = PAUSE_MAX_NS + (s->has_pinned_writer ? EVICTION_NS : 0) +
+                              (s->lease_wait_ns >= s->commit_ns ? MODEL_DB_LEASE_NS_MAX : 0);
+    if (w->now_ns - s->commit_ns > limit_ns)
         cluster_fail(w, "commits have paused for too long; the sick node is %s",
                      s->is_broken ? s->node->address : "none");
 

@@ -12,6 +12,7 @@ struct wl_sick_node {
     bool is_broken, is_dead;   /* a dead node is removed from the ring */
     bool has_pinned_writer;    /* the first writer uses only `node`, and may have to be evicted */
     uint64_t change_ns;        /* when the fault next begins or ends */
+    uint64_t lease_wait_ns;    /* when cluster_awaits_skipped_lease() was last true */
     uint64_t seen_commits, commit_ns, pause_max_ns;
     struct cluster_event tick;
     struct cmb_proposal removal;
