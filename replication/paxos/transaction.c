@@ -616,8 +616,13 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
         t->retries_in_place && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) > 0;
     const bool is_preempted = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !must_yield &&
                               !r->outdated && t->effect == REPLI_EFFECT_NONE;
+
+    /* So would the resolvers on several nodes, if a round trip outlasts that delay. They have no
+     * client and all do the same work, so their delay grows with the time that they have spent. */
+    const uint64_t backoff_ns = t->client ? 0 : (repli_now(repl) - t->started_ns) / 2;
     const uint64_t delay_ns =
-        REPLI_TXN_RETRY_NS + (must_yield ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
+        REPLI_TXN_RETRY_NS +
+        (must_yield ? repli_paxos_get_allowance_ns(t->total) / 16 + backoff_ns : 0);
 
     repli_txn_retry(t,
                     is_preempted ? 0 : delay_ns + base_random_u64(repl->ports.random) % delay_ns);
