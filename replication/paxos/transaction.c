@@ -105,7 +105,9 @@ static void transaction_free(struct repl *repl, struct repli_txn *t)
         repl_count_write(repl, BASE_OK, true, t->uncounted_ns);
 
     BASE_ASSERT(!t->client);
-    if (t->phase != PHASE_COMMITTED)
+    if (t->phase == PHASE_COMMITTED)
+        repli_timer_disarm(repl, &t->deadline);
+    else
         unlist_transaction(repl, t);
     for (size_t i = 0; i < t->part_count; i++)
         repli_round_close(repl, &t->parts[i].round);
@@ -279,6 +281,12 @@ static void respond_committed(struct repli_txn *t, bool is_level_met)
     repli_txn_respond(t, is_level_met ? BASE_OK : BASE_E_TIMEOUT);
 }
 
+static void on_level_deadline(struct repl *repl, struct repli_timer *timer)
+{
+    (void)repl;
+    respond_committed(BASE_CONTAINER(timer, struct repli_txn, deadline), false);
+}
+
 static void on_majority_synced(struct repl *repl, struct repli_sync *sync, int rc)
 {
     struct commit_write *w = BASE_CONTAINER(sync, struct commit_write, base.sync);
@@ -380,6 +388,11 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
     if (responds)
         w->base.write.timeout_ns =
             t->deadline_ns > repli_now(repl) ? t->deadline_ns - repli_now(repl) : 1;
+
+    /* The write's timeout covers neither the wait for syncs nor a repetition. */
+    if (must_sync && at_level)
+        repli_timer_start(repl, &t->deadline, on_level_deadline, w->base.write.timeout_ns);
+
     w->base.write.has_twin = at_level && t->is_being_written;
     t->references++;
     t->is_being_written = at_level

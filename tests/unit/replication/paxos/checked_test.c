@@ -581,6 +581,23 @@ TEST_LOOP(replica_dies_before_its_sync, 0, 10)
     wt_end();
 }
 
+/* The coordinator is cut off before its replicas confirm their syncs. Neither that wait nor the
+ * repeated writes may outlast the timeout. */
+TEST(lost_syncs_do_not_extend_the_timeout)
+{
+    start_cluster((struct wt_options){.nodes = 6, .dcs = 2, .rf = 3});
+    w.options.lost_verb = REPL_VERB_SYNC;
+    const uint64_t began_ns = w.now_ns;
+
+    begin(make(jobs, 0, 5, 1, 1));
+    step_until_sent(REPL_VERB_SYNC, 1);
+    wt_isolate(0, true);
+    ck_assert_int_eq(finish(jobs), BASE_E_TIMEOUT);
+    ck_assert_uint_lt(w.now_ns - began_ns, w.options.config.write_timeout_ns * 3 / 2);
+    w.options.lost_verb = 0;
+    wt_end();
+}
+
 TEST_GROUP(.name = "seeds", .timeout_s = 600);
 
 static uint64_t seeded;
