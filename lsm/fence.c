@@ -282,7 +282,8 @@ static void handle_corruption_report(void *store, struct lsm_sstable *sst, int64
 void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst)
 {
     sst->on_corrupt = handle_corruption_report;
-    sst->corrupt_ctx = store;
+    sst->defer_removal = lsmi_defer_removal;
+    sst->store = store;
 }
 
 /* The manifest. */

@@ -116,7 +116,8 @@ BASE_MUST int lsm_table_open(struct lsm_store *store, const struct lsm_table_des
  * built in the background. Returns INVALID if `desc` has a different id. */
 BASE_MUST int lsm_table_alter(struct lsm_table *table, const struct lsm_table_desc *desc,
                               struct base_err *err);
-/* Drops the table. Its files are removed once no snapshot pins them. */
+/* Drops the table. Its files are removed once no snapshot pins them. As after a truncation, a
+ * background job removes those above 1 MiB, unless the disk is full. */
 BASE_MUST int lsm_table_drop(struct lsm_store *store, struct lsm_table *table,
                              struct base_err *err);
 /* Removes all data written before the call by discarding the memtables and SSTables, without

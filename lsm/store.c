@@ -141,6 +141,36 @@ void lsmi_job_done(struct lsm_store *store)
     BASE_ASSERT(before > 0);
 }
 
+static void remove_sstable(struct base_job *job)
+{
+    struct lsm_sstable *sst = BASE_CONTAINER(job, struct lsm_sstable, removal);
+    struct lsm_store *store = sst->store;
+    lsmi_sst_release_in_place(sst);
+    lsmi_job_done(store);
+}
+
+static enum base_step run_removal(struct base_job *job)
+{
+    remove_sstable(job);
+    return BASE_STEP_DONE;
+}
+
+/* A full disk is an exception, because the write that follows a DROP must find its space. */
+bool lsmi_defer_removal(struct lsm_sstable *sst)
+{
+    struct lsm_store *store = sst->store;
+    if (sst->info.file_size <= LSMI_STEP_BYTES || atomic_load(&store->disk_full_logged) ||
+        lsmi_is_stopping(store))
+        return false;
+
+    sst->removal = (struct base_job){.step = run_removal,
+                                     .cancelled = remove_sstable,
+                                     .name = "remove an SSTable",
+                                     .lane = BASE_LANE_CATCH_UP};
+    lsmi_job_post(store, &sst->removal);
+    return true;
+}
+
 void lsmi_store_job_init(struct lsmi_store_job *job, struct lsm_store *store, const char *name,
                          int lane, enum base_step (*step)(struct base_job *base))
 {

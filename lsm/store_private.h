@@ -574,7 +574,8 @@ int lsmi_fence_error(struct lsm_store *store, const char *table_name, const stru
 /* Returns that error if a fence overlaps one of these token ranges. */
 BASE_MUST int lsmi_fences_check(struct lsm_table *table, const struct lsm_token_range *tokens,
                                 size_t count, struct base_err *err);
-/* Makes the store the receiver of the SSTable's corruption reports. */
+/* Makes the store the receiver of the SSTable's corruption reports, and lets it remove the file in
+ * the background. */
 void lsmi_sstable_watch(struct lsm_store *store, struct lsm_sstable *sst);
 enum lsmi_health lsmi_sstable_health(const struct lsm_sstable *sst);
 /* Marks an SSTable of the table as suspect and adds a pending fence over the tokens [first, last],
@@ -675,6 +676,9 @@ struct lsmi_output_config lsmi_output_config_init(struct lsm_table *table,
  * be freed. */
 void lsmi_job_post(struct lsm_store *store, struct base_job *job);
 void lsmi_job_done(struct lsm_store *store);
+/* Implements lsm_sstable.defer_removal. It declines a small file, and any file while the store is
+ * stopping or its disk is full. */
+bool lsmi_defer_removal(struct lsm_sstable *sst);
 /* Sets the constant members of a job that is not with the executor. */
 void lsmi_store_job_init(struct lsmi_store_job *job, struct lsm_store *store, const char *name,
                          int lane, enum base_step (*step)(struct base_job *base));

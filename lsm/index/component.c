@@ -164,7 +164,7 @@ static void free_components(struct lsm_sstable *sst, bool removed)
         struct lsm_sstable *file = detach_component(sst, 0);
         if (removed)
             lsmi_sst_mark_removed(file);
-        lsmi_sst_release(file);
+        lsmi_sst_release_in_place(file);
     }
     free(sst->components);
     sst->components = NULL;
@@ -174,6 +174,9 @@ int lsmi_component_attach(struct lsm_sstable *sst, uint32_t index_id, struct lsm
                           struct base_err *err)
 {
     struct lsm_sstable *unused = file;
+    file->defer_removal = sst->defer_removal;
+    file->store = sst->store;
+
     pthread_mutex_lock(&sst->components_lock);
     struct lsmi_component *earlier = find_component(sst, index_id), *larger;
     if (earlier) {

@@ -304,8 +304,8 @@ static void compact_reset(struct lsmi_table_job *job)
 {
     struct lsmi_compact *c = get_compaction(job);
     unclaim_inputs(c, LSMI_CLAIM_INPUT);
-    while (c->input_count > 0)
-        lsmi_sst_release(c->inputs[--c->input_count]);
+    while (c->input_count > 0) /* The next compaction may need their space. */
+        lsmi_sst_release_in_place(c->inputs[--c->input_count]);
     free(c->inputs);
     c->inputs = NULL;
     close_merge(c);

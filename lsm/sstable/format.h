@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 
 #include "base/container/histogram.h"
+#include "base/executor.h"
 #include "lsm/core/bloom.h"
 #include "lsm/core/cache_options.h"
 #include "lsm/core/clustering_bounds.h"
@@ -224,12 +225,15 @@ struct lsmi_component {
 };
 
 struct lsm_sstable {
-    /* Called by lsmi_sst_report_corruption() with `corrupt_ctx` as its first argument; may be NULL.
-     * The store that opened the SSTable sets both before the SSTable is
-     * shared. */
+    /* The store that opened the SSTable sets these three before the SSTable is shared. They may be
+     * NULL. lsmi_sst_report_corruption() calls `on_corrupt` with `store` as its first argument.
+     * lsmi_sst_release() offers the last reference to a removed file to `defer_removal`, which
+     * returns whether it has posted `removal` to release it. */
     void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, int64_t first, int64_t last,
                        struct base_err *err);
-    void *corrupt_ctx;
+    bool (*defer_removal)(struct lsm_sstable *sst);
+    void *store;
+    struct base_job removal;
     _Atomic int health; /* the store's record of known corruption (enum lsmi_health); initially 0 */
     /* Set if the store must preserve the corrupt file when it replaces it with a new SSTable of the
      * readable data, because the file may hold the only copy of the rest. */

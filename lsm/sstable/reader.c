@@ -32,7 +32,7 @@ void lsmi_sst_report_corruption(struct lsm_sstable *sst, int64_t first, int64_t 
                                 struct base_err *err)
 {
     if (sst->on_corrupt)
-        sst->on_corrupt(sst->corrupt_ctx, sst, first, last, err);
+        sst->on_corrupt(sst->store, sst, first, last, err);
 }
 
 /* Frames. */
@@ -371,14 +371,29 @@ struct lsm_sstable *lsmi_sst_acquire(struct lsm_sstable *sst)
     return sst;
 }
 
+/* Returns whether the reference was the last one. */
+static bool drop_reference(struct lsm_sstable *sst)
+{
+    const uint32_t refs = atomic_fetch_sub_explicit(&sst->refs, 1, memory_order_acq_rel);
+    BASE_ASSERT(refs > 0);
+    return refs == 1;
+}
+
 void lsmi_sst_release(struct lsm_sstable *sst)
 {
-    if (!sst)
+    if (!sst || !drop_reference(sst))
         return;
-    uint32_t refs = atomic_fetch_sub_explicit(&sst->refs, 1, memory_order_acq_rel);
-    BASE_ASSERT(refs > 0);
-    if (refs > 1)
+
+    atomic_store(&sst->refs, 1); /* No other thread can reach the SSTable any more. */
+    if (!atomic_load(&sst->removed) || !sst->defer_removal || !sst->defer_removal(sst))
+        lsmi_sst_release_in_place(sst);
+}
+
+void lsmi_sst_release_in_place(struct lsm_sstable *sst)
+{
+    if (!drop_reference(sst))
         return;
+
     base_file_close(sst->file); /* first, so that the removal need not keep the file readable */
     sst->file = NULL;
     if (atomic_load(&sst->removed))

@@ -150,8 +150,11 @@ void lsmi_sst_writer_abort(struct lsmi_sst_writer *w);
 BASE_MUST int lsmi_sst_open(struct base_fs *fs, const char *path, struct lsmi_cache *cache,
                             struct lsm_sstable **out, struct base_err *err);
 struct lsm_sstable *lsmi_sst_acquire(struct lsm_sstable *sst);
-/* Drops a reference. The last one closes the file, and removes it if it was marked for removal. */
+/* Drops a reference. The last one closes the file, and removes it if it was marked for removal. The
+ * store may leave that to a background job (lsmi_sstable_watch). `sst` may be NULL. */
 void lsmi_sst_release(struct lsm_sstable *sst);
+/* Does the same without a job, so it may take time in proportion to the size of the file. */
+void lsmi_sst_release_in_place(struct lsm_sstable *sst);
 /* Marks the file for removal when the last reference is released. */
 void lsmi_sst_mark_removed(struct lsm_sstable *sst);
 const struct lsm_sstable_info *lsmi_sst_info(const struct lsm_sstable *sst);

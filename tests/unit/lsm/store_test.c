@@ -143,6 +143,41 @@ static size_t sst_files(struct store_tables *w)
     return n;
 }
 
+/* Writes one SSTable of 2 MB that does not compress. */
+static void flush_large_file(struct store_tables *w)
+{
+    static char value[20000];
+    struct rng rng = rng_seeded(1);
+    for (uint64_t k = 0; k < 100; k++) {
+        for (size_t i = 0; i + 1 < sizeof value; i++)
+            value[i] = (char)(1 + rng_below(&rng, 255));
+        store_put(w, k, 1, value);
+    }
+    ck_ok(lsm_flush(w->s.store, w->table, NULL, &w->s.err), w->s.err);
+    ck_ok(lsm_quiesce(w->s.store, &w->s.err), w->s.err);
+}
+
+/* The caller may be a thread that all tables share (docs/decisions/0169). */
+TEST_LOOP(large_files_are_removed_in_the_background, 0, 4)
+{
+    const bool drops = _i & 1, is_full = _i & 2;
+    struct store_tables w;
+    store_tables_init(&w, 8);
+    w.s.options.memtable_size_max = w.s.options.commitlog_total_size = 16 << 20;
+    store_tables_open(&w);
+    flush_large_file(&w);
+
+    lsm_set_disk_full(w.s.store, is_full, 0);
+    ck_ok(drops ? lsm_table_drop(w.s.store, w.table, &w.s.err)
+                : lsm_table_truncate(w.table, &w.s.err),
+          w.s.err);
+    ck_assert_uint_eq(sst_files(&w), !is_full);
+
+    store_tables_close(&w, UINT64_MAX);
+    ck_assert_uint_eq(sst_files(&w), 0);
+    store_tables_fini(&w);
+}
+
 TEST(test_truncate)
 {
     struct store_tables w;
