@@ -19,6 +19,7 @@
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "net/internode/internode_private.h"
+#include "replication/core/pieces.h"
 #include "ring/members.h"
 #include "tests/fuzz/checksum_off.h"
 #include "tests/fuzz/fuzz_internode.h"
@@ -272,6 +273,15 @@ static void manifest(const char *folder, struct base_random *random)
     }
     save(folder, "manifest/edits", (struct base_slice){0},
          sim_fs_bytes(disk, "dir/MANIFEST-0000000001"));
+
+    /* The first hidden range starts a file of version 3. */
+    for (int64_t n = 0; n < 2; n++) {
+        struct base_buf edit = LSMI_EDIT_INIT;
+        lsmi_edit_hide(&edit, 3, (struct lsm_token_range){100 * n, 100 * n + 50});
+        ck_ok(lsmi_edit_commit(&edit, &m, NULL, &err), err);
+    }
+    save(folder, "manifest/hidden", (struct base_slice){0},
+         sim_fs_bytes(disk, "dir/MANIFEST-0000000002"));
     lsmi_manifest_close(&m);
     sim_fs_free(disk);
 }
@@ -332,6 +342,70 @@ static void rings(const char *folder)
     change.rack = BASE_SLICE_LIT("r2");
     save_ring(folder, "ring/address", state, &change);
     ring_state_release(state);
+}
+
+/* Saves a snapshot of version 7, in which a repair has set the horizon for a short grace. */
+static void short_grace_ring(const char *folder)
+{
+    struct ring_state *state = ring_state_new(), *next;
+    struct base_err err;
+    struct ring_change change = {.kind = RING_CHANGE_FORM,
+                                 .host_id = {{7}},
+                                 .cluster_id = {{9}},
+                                 .cluster_name = BASE_SLICE_LIT("Test Cluster"),
+                                 .address = BASE_SLICE_LIT("a:1"),
+                                 .dc = BASE_SLICE_LIT("dc1"),
+                                 .rack = BASE_SLICE_LIT("r1"),
+                                 .version = RING_SHORT_GRACE_VERSION,
+                                 .tokens = (const int64_t[]){-100, 100},
+                                 .token_count = 2};
+    for (int n = 0; n < 2; n++) {
+        ck_ok(ring_state_apply(state, &change, state->epoch + 1, NULL, &next, &err), err);
+        ring_state_release(state);
+        state = next;
+        change = (struct ring_change){.kind = RING_CHANGE_SHORT_GRACE_REPAIRED,
+                                      .host_id = change.host_id,
+                                      .repaired_s = 1767225600 + n,
+                                      .since = state->epoch};
+    }
+    save_ring(folder, "ring/short_grace", state, &change);
+    ring_state_release(state);
+}
+
+/* Writes the seeds for fuzz_messages.c that have stripes, an offer or a heartbeat. A transfer spans
+ * several inputs, and their names are in the order in which its pieces may arrive. */
+static void slow_link_messages(const char *folder)
+{
+    static const uint8_t offer[8 + BASE_DIGEST_LEN] = {2};
+    const struct {
+        const char *name;
+        bool is_one_way;
+        struct repli_piece piece;
+    } seeds[] = {
+        {"messages/piece_offer", false, {0, 3, 6, 3, {offer, sizeof offer}}},
+        {"messages/stripe_1_first_piece", false, {REPL_VERB_WRITE, 4, 8, 0, BASE_SLICE_LIT("ab")}},
+        {"messages/stripe_2_early", true, {REPL_VERB_WRITE, 4, 8, 4, BASE_SLICE_LIT("ef")}},
+        {"messages/stripe_3_late", true, {REPL_VERB_WRITE, 4, 8, 2, BASE_SLICE_LIT("cd")}},
+        {"messages/stripe_4_last", false, {REPL_VERB_WRITE, 4, 8, 6, BASE_SLICE_LIT("gh")}},
+    };
+    struct base_buf body;
+    for (size_t i = 0; i < BASE_COUNT(seeds); i++) {
+        const uint8_t head[] = {REPL_VERB_PIECE, seeds[i].is_one_way};
+        ck_assert_int_eq(repli_piece_encode(&seeds[i].piece, &body), BASE_OK);
+        save(folder, seeds[i].name, base_slice(head, sizeof head), base_buf_view(&body));
+        base_buf_fini(&body);
+    }
+
+    base_buf_init(&body, 256);
+    base_buf_add_le64(&body, 1767225600000000);
+    base_buf_add_u8(&body, 3);
+    base_buf_add(&body, lib_table_id.bytes, sizeof lib_table_id.bytes);
+    base_buf_add_bytes(&body, lib_pkey(1));
+    base_buf_add_varint(&body, 1000);
+    ck_assert_int_eq(base_buf_end(&body), BASE_OK);
+    save(folder, "messages/paxos_heartbeat", base_slice((uint8_t[]){REPL_VERB_PAXOS_DONE, 1}, 2),
+         base_buf_view(&body));
+    base_buf_fini(&body);
 }
 
 /* Writes the seeds for fuzz_page.c that have a columnar block. */
@@ -566,6 +640,8 @@ TEST(write_all)
     manifest(corpus, &random.base);
     internode(corpus);
     rings(corpus);
+    short_grace_ring(corpus);
+    slow_link_messages(corpus);
     pages(corpus);
     block_pages(corpus);
     paging();
