@@ -14,6 +14,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "cql/cql.h"
 #include "lsm/catalog/catalog.h"
 #include "lsm/fence.h"
 #include "lsm/lsm.h"
@@ -840,6 +841,30 @@ void cluster_world_change(struct cluster_world *w, const struct model_change *ch
     model_schema_release(schema_after);
     ring_state_release(ring);
     ring_state_release(ring_after);
+}
+
+void cluster_world_apply_ddl(struct cluster_world *w, struct rng *rng, struct model_schema **schema,
+                             const char *text)
+{
+    struct cql_context context = {.schema = *schema, .keyspace = BASE_SLICE_LIT("ks")};
+    struct cql_statement *statement;
+    struct cql_ddl ddl;
+    struct base_arena arena;
+    struct base_err err = {0};
+
+    base_arena_init(&arena);
+    rng_fill(rng, context.new_id.bytes, sizeof context.new_id.bytes);
+    if (cql_parse(&arena, base_slice_str(text), &statement, &err) != BASE_OK ||
+        cql_analyze_ddl(&arena, statement, &context, &ddl, &err) != BASE_OK)
+        cluster_fail(w, "%s: %s", text, err.text);
+    cluster_world_change(w, &ddl.change);
+    base_arena_fini(&arena);
+
+    struct cat_catalog *catalog = mem_catalog_open(w->nodes[0].disk_catalog);
+    model_schema_release(*schema);
+    if (cat_schema_load(catalog, schema, &err) != BASE_OK)
+        cluster_fail(w, "%s: %s", text, err.text);
+    cat_close(catalog);
 }
 
 static void topology_change(struct cluster_world *w, const struct ring_change *change)

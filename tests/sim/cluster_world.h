@@ -302,6 +302,10 @@ _Noreturn void cluster_fail(struct cluster_world *w, const char *what, ...) BASE
 /* Appends a change to every member's metadata log as if it had been agreed. Call it before any node
  * starts. */
 void cluster_world_change(struct cluster_world *w, const struct model_change *change);
+/* Does the same for a CQL statement, whose default keyspace is `ks`. Draws the id of a new table
+ * from `rng`, and replaces *schema with the result. */
+void cluster_world_apply_ddl(struct cluster_world *w, struct rng *rng, struct model_schema **schema,
+                             const char *text);
 /* Forms the cluster with all members in state NORMAL. Call it before any node starts. */
 void cluster_world_form(struct cluster_world *w);
 

@@ -11,7 +11,6 @@
 #include <getopt.h>
 #include <inttypes.h>
 
-#include "cql/cql.h"
 #include "replication/gossip/rollback.h"
 #include "ring/members.h"
 #include "tests/lib/scale.h"
@@ -84,28 +83,6 @@ static struct cluster_options draw_options(struct run *run, uint64_t seed)
     return o;
 }
 
-/* Adds a statement to the log of a cluster that has not started. */
-static void apply_ddl(struct run *run, const char *text)
-{
-    struct cql_context context = {.schema = run->schema};
-    struct cql_statement *statement;
-    struct cql_ddl ddl;
-    struct base_arena arena;
-    struct base_err err = {0};
-    base_arena_init(&arena);
-    rng_fill(&run->w.rng, context.new_id.bytes, sizeof context.new_id.bytes);
-    if (cql_parse(&arena, base_slice_str(text), &statement, &err) != BASE_OK ||
-        cql_analyze_ddl(&arena, statement, &context, &ddl, &err) != BASE_OK)
-        cluster_fail(&run->w, "%s: %s", text, err.text);
-    cluster_world_change(&run->w, &ddl.change);
-    base_arena_fini(&arena);
-
-    struct cat_catalog *catalog = mem_catalog_open(run->w.nodes[0].disk_catalog);
-    model_schema_release(run->schema);
-    CL_OK(cat_schema_load(catalog, &run->schema, &err));
-    cat_close(catalog);
-}
-
 static void create_tables(struct run *run)
 {
     char text[200], second_dc[32] = "";
@@ -117,7 +94,7 @@ static void create_tables(struct run *run)
         run->rf, second_dc);
 
     run->schema = cluster_must(model_schema_new());
-    apply_ddl(run, text);
+    cluster_world_apply_ddl(&run->w, &run->w.rng, &run->schema, text);
 
     /* A speculative read often hides what a slow replica would have returned. */
     for (int is_strict = 0; is_strict <= 1; is_strict++) {
@@ -126,7 +103,7 @@ static void create_tables(struct run *run)
                  "WITH transactional_mode = '%s' AND speculative_retry = '%s'",
                  is_strict ? "strict" : "plain", is_strict ? "full" : "off",
                  rng_one_in(&run->w.rng, 4) ? "99p" : "NONE");
-        apply_ddl(run, text);
+        cluster_world_apply_ddl(&run->w, &run->w.rng, &run->schema, text);
     }
 }
 

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "base/consistency.h"
-#include "cql/cql.h"
 #include "lsm/cdc/changes.h"
 #include "ring/members.h"
 #include "tests/sim/cluster_wire.h"
@@ -426,28 +425,6 @@ static void build_backlog(struct st_run *run)
 
 /* The run. */
 
-/* Adds a statement to the log of a cluster that has not started. */
-static void apply_ddl(struct st_run *run, const char *text)
-{
-    struct cql_context context = {.schema = run->schema, .keyspace = BASE_SLICE_LIT("ks")};
-    struct cql_statement *statement;
-    struct cql_ddl ddl;
-    struct base_arena arena;
-    struct base_err err = {0};
-    base_arena_init(&arena);
-    rng_fill(&run->rng, context.new_id.bytes, sizeof context.new_id.bytes);
-    if (cql_parse(&arena, base_slice_str(text), &statement, &err) != BASE_OK ||
-        cql_analyze_ddl(&arena, statement, &context, &ddl, &err) != BASE_OK)
-        cluster_fail(&run->w, "%s: %s", text, err.text);
-    cluster_world_change(&run->w, &ddl.change);
-    base_arena_fini(&arena);
-
-    struct cat_catalog *catalog = mem_catalog_open(run->w.nodes[0].disk_catalog);
-    model_schema_release(run->schema);
-    CL_OK(cat_schema_load(catalog, &run->schema, &err));
-    cat_close(catalog);
-}
-
 static void create_schema(struct st_run *run)
 {
     const unsigned dcs = run->w.options.dcs, rf = run->options.rf / dcs;
@@ -459,16 +436,18 @@ static void create_schema(struct st_run *run)
              rf, dcs, rf);
     if (dcs == 1)
         strcpy(strrchr(text, ','), "}");
-    apply_ddl(run, text);
+    cluster_world_apply_ddl(&run->w, &run->rng, &run->schema, text);
 
     for (enum st_table table = 0; table < ST_VIEW; table++) {
         snprintf(text, sizeof text,
                  "CREATE TABLE %s (k int, c int, state int, body blob, PRIMARY KEY (k, c))%s",
                  st_table_names[table], table == ST_FED ? " WITH cdc = true" : "");
-        apply_ddl(run, text);
+        cluster_world_apply_ddl(&run->w, &run->rng, &run->schema, text);
     }
-    apply_ddl(run, "CREATE MATERIALIZED VIEW by_state AS SELECT * FROM viewed WHERE state IS NOT "
-                   "NULL AND k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (state, k, c)");
+    cluster_world_apply_ddl(
+        &run->w, &run->rng, &run->schema,
+        "CREATE MATERIALIZED VIEW by_state AS SELECT * FROM viewed WHERE state IS NOT "
+        "NULL AND k IS NOT NULL AND c IS NOT NULL PRIMARY KEY (state, k, c)");
 }
 
 static void on_fail(struct cluster_world *w)
