@@ -196,6 +196,7 @@ libreplication_la_SOURCES = \
 	replication/write/outcome.c \
 	replication/write/plan.c \
 	replication/write/replica.c \
+	replication/write/start.c \
 	replication/write/write.h \
 	replication/write/write_private.h
 EXTRA_DIST += \

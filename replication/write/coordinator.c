@@ -1,7 +1,6 @@
-/* The write coordinator (Cassandra: StorageProxy). Plans a write, sends it to the replicas, counts
+/* The write coordinator (Cassandra: StorageProxy). Sends a planned write to the replicas, counts
  * acknowledgments, answers the client and stores hints for replicas that missed it
- * (replication/write/README.md). The file is not split, because sending, answering and hinting all
- * advance the same slots of one op, and the invariants below span the three.
+ * (replication/write/README.md). start.c creates the ops, and shares the invariants below.
  *
  * Invariants:
  *  1. A request is answered exactly once, and never before its consistency level is met or can no
@@ -42,23 +41,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* How often a coordinator-only node polls for the epoch that a rejected write is waiting for. */
-#define EPOCH_POLL_NS UINT64_C(100000000)
-
 #define FREE_OPS_MAX 256u
-#define DRAIN_POLL_NS (UINT64_C(300) * 1000000u)
-#define CROWDED_POLL_NS (UINT64_C(5) * 1000000u)
 
 static void op_timed_out(struct repl *repl, struct repli_timer *timer);
-/* Drops a reference to the op. The last one completes an internal write, sends BATCH_DONE if every
- * replica has the write or a hint, and frees the op. */
-static void op_release(struct repl *repl, struct repli_write_op *op);
-static void arm_give_up_timer(struct repl *repl);
 
 /* Op allocation. An op is the coordinator's state for one write. It has a unit (replica batch) for
  * each group of mutations with the same replicas, and each unit has a slot for each replica. */
 
-static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write, size_t cost)
+struct repli_write_op *repli_op_new(struct repl *repl, struct repl_write *write, size_t cost)
 {
     struct repli_writes *write_state = repl->writes;
     struct repli_write_op *op = write_state->free_ops;
@@ -91,7 +81,7 @@ static struct repli_write_op *op_new(struct repl *repl, struct repl_write *write
     return op;
 }
 
-static void op_free(struct repl *repl, struct repli_write_op *op)
+void repli_op_free(struct repl *repl, struct repli_write_op *op)
 {
     struct repli_writes *write_state = repl->writes;
 
@@ -299,7 +289,7 @@ static void op_timed_out(struct repl *repl, struct repli_timer *timer)
         complete_write(repl, op, BASE_E_TIMEOUT, unit);
     else
         complete_write(repl, op, BASE_OK, op->units); /* the level is met; only a hint is pending */
-    op_release(repl, op);
+    repli_op_release(repl, op);
 }
 
 /* Hints. */
@@ -345,7 +335,7 @@ static void hint_done(struct repl *repl, void *ctx, int rc, struct repli_receipt
     }
 
     check_unit_progress(repl, unit);
-    op_release(repl, op);
+    repli_op_release(repl, op);
 }
 
 /* Returns the index of the slot's replica in the current ring, or -1 if it has left. */
@@ -449,7 +439,7 @@ static void finish_slot(struct repl *repl, struct repli_slot *slot, enum repli_s
     }
 
     check_unit_progress(repl, unit);
-    op_release(repl, op);
+    repli_op_release(repl, op);
 }
 
 /* Records a replica's error in the slot, and its text in the op if it is the first. */
@@ -486,7 +476,7 @@ static void op_mark_outdated(struct repl *repl, struct repli_write_op *op)
     if (repl_epoch(repl) > op->epoch)
         repli_timer_arm_after(repl, &repl->writes->replan, 0);
     else if (repli_is_coordinator_only(repl) && !repli_timer_is_armed(&repl->writes->replan))
-        repli_timer_arm_after(repl, &repl->writes->replan, EPOCH_POLL_NS);
+        repli_timer_arm_after(repl, &repl->writes->replan, REPLI_EPOCH_POLL_NS);
 }
 
 /* Postpones the op until this node, which has just started, has caught up with the cluster. The op
@@ -590,7 +580,7 @@ static void on_custody_reply(struct repl *repl, struct repli_call *call, int rc,
     }
 
     end_wait(repl, unit->op);
-    op_release(repl, unit->op);
+    repli_op_release(repl, unit->op);
 }
 
 /* Asks a member to take over the unit's replicas in other data centres, if invariant 8 needs that.
@@ -763,7 +753,7 @@ static bool hint_stale_replicas(struct repl *repl, struct repli_write_op *op)
     return --op->pending > 0;
 }
 
-static void op_release(struct repl *repl, struct repli_write_op *op)
+void repli_op_release(struct repl *repl, struct repli_write_op *op)
 {
     BASE_ASSERT(op->pending > 0);
     if (--op->pending > 0)
@@ -791,7 +781,7 @@ static void op_release(struct repl *repl, struct repli_write_op *op)
     for (const struct repli_write_unit *unit = op->units; unit; unit = unit->next)
         if (unit->custody && unit->custody->stands_by)
             repli_custody_release(repl, unit);
-    op_free(repl, op);
+    repli_op_free(repl, op);
 }
 
 /* Logged batches. */
@@ -824,7 +814,7 @@ static void on_batchlog_done(struct repl *repl, struct repli_logged_batch *batch
         complete_write(repl, op, rc, op->units);
     }
 
-    op_release(repl, op);
+    repli_op_release(repl, op);
 }
 
 static void on_batchlog_extended(struct repl *repl, struct repli_logged_batch *batch)
@@ -852,280 +842,21 @@ static void start_batchlog_write(struct repl *repl, struct repli_write_op *op)
         on_batchlog_done(repl, op->batch);
 }
 
-/* Starting a write. */
+/* Starting and stopping an op. */
 
-int repli_write_check_allowed(const struct repl *repl, bool client, struct base_err *err)
+void repli_op_start(struct repl *repl, struct repli_write_op *op)
 {
-    if (repl->closing || (client && repl->draining))
-        return base_err_set(err, BASE_E_CLOSED, "write: this node is %s; nothing was written",
-                            repl->closing ? "closing" : "drained");
-    if (client && repl->is_departing) /* drivers then try another node */
-        return base_err_set(err, BASE_E_UNAVAILABLE,
-                            "write: this node is about to leave the cluster; use another node");
-    if (client &&
-        /* the cluster may have been upgraded past a coordinator-only node */
-        repli_check_cluster_version(repl, err) != BASE_OK)
-        return base_err_wrap(err, BASE_E_UNAVAILABLE, "write");
-    return client ? repli_clocks_check_writable(repl, err) : BASE_OK;
-}
-
-void repli_write_reset_outcome(struct repl_write *write)
-{
-    struct repl_outcome *outcome = &write->outcome;
-    outcome->rc = BASE_OK;
-    outcome->consistency = write->spec.consistency;
-    outcome->required = outcome->received = outcome->alive = outcome->failures = 0;
-    outcome->write_type = REPL_WRITE_SIMPLE;
-    outcome->data_present = outcome->repeat_safe = false;
-    base_err_clear(&outcome->err);
-    write->state = NULL;
-}
-
-void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc)
-{
-    BASE_ASSERT(rc != BASE_OK);
-    if (write->outcome.err.code == BASE_OK)
-        (void)base_err_explain(&write->outcome.err, rc, "write");
-    write->outcome.rc = rc;
-    if (rc == BASE_E_UNAVAILABLE) {
-        repl_count_write(repl, rc, false, 0);
-        repli_advise_write(repl, write, rc);
-    }
-    write->done(write);
-}
-
-/* The kind of a write: a client's, one that Paxos has committed (repli_write_start_committed()), an
- * internal one (repli_write_deliver_or_hint()), one in custody (repli_write_to_remote()), or a
- * counter write that this node leads (repli_write_replicate_counter()). A client's logged batch may
- * become a check and then a checked write (batch_check.c). */
-enum origin {
-    ORIGIN_CLIENT,
-    ORIGIN_CHECK,
-    ORIGIN_CHECKED,
-    ORIGIN_COMMITTED,
-    ORIGIN_INTERNAL,
-    ORIGIN_CUSTODY,
-    ORIGIN_COUNTER_LEADER
-};
-
-/* Checks that the write may start, charges it to the node's request memory and creates its op. */
-static int admit_write(struct repl *repl, struct repl_write *write, enum origin origin,
-                       bool is_replanned, int64_t deferred_us, struct repli_write_op **out)
-{
-    struct base_err *err = &write->outcome.err;
-    const size_t cost = write->spec.mutations.len + REPLI_WRITE_OP_COST;
-
-    BASE_TRY(repli_write_check_allowed(repl, origin == ORIGIN_CLIENT, err));
-    if (is_replanned && deferred_us && !repli_may_replay(repl, write, deferred_us))
-        return base_err_set(err, BASE_E_STALE, "the replayed mutations have become obsolete");
-
-    if (origin == ORIGIN_COUNTER_LEADER || origin == ORIGIN_CUSTODY)
-        repli_admit_unconditionally(repl, cost); /* It was admitted when its request arrived. */
-    else if (!repli_admit(repl, cost))
-        return base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
-
-    *out = op_new(repl, write, cost);
-    if (!*out)
-        repli_release_admission(repl, cost);
-    return *out ? BASE_OK : BASE_E_NOMEM;
-}
-
-/* Admits, plans and sends a write. `deadline_ns` is the original deadline of a replanned write, or
- * 0 for a new write, which uses its own timeout. `deferred_us`, `sync` and `retry` are as for
- * repli_write_retry(). Returns false if the write was refused. */
-static bool start_write(struct repl *repl, struct repl_write *write, enum origin origin,
-                        uint64_t deadline_ns, int64_t deferred_us, struct repli_sync *sync,
-                        struct repli_retry *retry)
-{
-    struct repli_write_op *op = NULL;
-    const bool may_need_check = origin == ORIGIN_CLIENT && !deadline_ns;
-    origin = origin == ORIGIN_CHECKED ? ORIGIN_CLIENT : origin;
-
-    int rc = admit_write(repl, write, origin, deadline_ns > 0, deferred_us, &op);
-    if (rc == BASE_OK) {
-        op->is_in_custody = origin == ORIGIN_CUSTODY;
-        op->deliver_or_hint = origin == ORIGIN_INTERNAL || op->is_in_custody;
-        op->is_counter_leader = origin == ORIGIN_COUNTER_LEADER;
-        op->is_committed = origin == ORIGIN_COMMITTED;
-        op->is_check = origin == ORIGIN_CHECK;
-        op->is_owed = origin == ORIGIN_INTERNAL && write->is_owed;
-        op->is_synced = (origin == ORIGIN_CLIENT || op->is_counter_leader) && write->spec.is_synced;
-        op->deferred_us = deferred_us;
-        op->sync = sync;
-        op->retry = retry;
-        op->is_replanned = deadline_ns > 0;
-        /* If this write was delayed, so was its twin, which may end without sending anything. */
-        op->has_twin = op->is_committed && write->has_twin && !op->is_replanned;
-        if (deadline_ns)
-            op->deadline_ns = deadline_ns;
-        rc = repli_write_plan(repl, op, &write->outcome);
-    }
-
-    /* At ANY, hints alone satisfy a batch, so no replica has to admit it. */
-    const bool needs_check = rc == BASE_OK && may_need_check && op->has_soft_limits &&
-                             op->log == REPLI_LOG_ENDPOINTS && op->consistency != BASE_CL_ANY;
-    if (rc != BASE_OK || needs_check) {
-        if (op) {
-            op->write = NULL;
-            op_free(repl, op);
-        }
-        if (needs_check && (rc = repli_batch_check(repl, write)) == BASE_OK)
-            return true;
-        if (deadline_ns) { /* an earlier attempt may have been sent */
-            rc = base_err_wrap(&write->outcome.err, BASE_E_TIMEOUT,
-                               "write: range ownership changed while the write was in flight, so "
-                               "it may have taken effect; retrying is safe");
-            write->outcome.repeat_safe = true;
-        }
-        repli_write_refuse(repl, write, rc);
-        return false;
-    }
-
-    op->type = op->mutation_count == 1 ? REPL_WRITE_SIMPLE
-               : write->spec.logged    ? REPL_WRITE_BATCH
-                                       : REPL_WRITE_UNLOGGED_BATCH;
-    repl->client_requests += !op->deliver_or_hint;
-    if (origin == ORIGIN_CLIENT || origin == ORIGIN_COMMITTED)
-        repl->stats.batches += op->log != REPLI_LOG_NONE;
-
-    if (retry)
-        repli_write_skip_settled(op);
-
     op->pending = 1;
-    arm_give_up_timer(repl);
     if (!op->deliver_or_hint && !repli_gossip_allows_writes(repl))
         op_delay(repl, op);
     else if (op->log == REPLI_LOG_ENDPOINTS)
         start_batchlog_write(repl, op);
     else
         send_all(repl, op);
-    op_release(repl, op);
-    return true;
+    repli_op_release(repl, op);
 }
 
-void repli_write_start_plain(struct repl *repl, struct repl_write *write)
-{
-    BASE_ASSERT(repl->depth > 0 && write->done);
-    repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_CLIENT, 0, 0, NULL, NULL);
-}
-
-void repli_write_start_check(struct repl *repl, struct repl_write *write)
-{
-    repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_CHECK, 0, 0, NULL, NULL);
-}
-
-void repli_write_start_checked(struct repl *repl, struct repl_write *write)
-{
-    start_write(repl, write, ORIGIN_CHECKED, 0, 0, NULL, NULL);
-}
-
-bool repli_write_start_committed(struct repl *repl, struct repl_write *write,
-                                 struct repli_sync *sync)
-{
-    BASE_ASSERT(repl->depth > 0 && write->done);
-    repli_write_reset_outcome(write);
-    return start_write(repl, write, ORIGIN_COMMITTED, 0, 0, sync, NULL);
-}
-
-bool repli_write_deliver_or_hint(struct repl *repl, struct repl_write *write, int64_t deferred_us,
-                                 struct repli_sync *sync)
-{
-    BASE_ASSERT(repl->depth > 0 && write->done && !write->spec.logged &&
-                !write->spec.condition.len);
-    repli_write_reset_outcome(write);
-    return start_write(repl, write, ORIGIN_INTERNAL, 0, deferred_us, sync, NULL);
-}
-
-void repli_write_retry(struct repl *repl, struct repl_write *write, int64_t deferred_us,
-                       struct repli_sync *sync, struct repli_retry *retry)
-{
-    repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_INTERNAL, 0, deferred_us, sync, retry);
-}
-
-void repli_write_to_remote(struct repl *repl, struct repl_write *write, struct repli_retry *retry)
-{
-    repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_CUSTODY, 0, 0, NULL, retry);
-}
-
-void repli_write_replicate_counter(struct repl *repl, struct repl_write *write)
-{
-    BASE_ASSERT(repl->depth > 0 && write->done);
-    repli_write_reset_outcome(write);
-    start_write(repl, write, ORIGIN_COUNTER_LEADER, 0, 0, NULL, NULL);
-}
-
-/* Restarts the write in the current epoch. Replicas that already have it apply it again. If the
- * restart is refused, the old op stores hints for the other replicas, as it does after a
- * timeout. */
-static void op_replan(struct repl *repl, struct repli_write_op *op)
-{
-    struct repl_write *write = op->write;
-    const uint64_t deadline_ns = op->deadline_ns;
-    const int64_t deferred_us = op->deferred_us;
-    struct repli_sync *sync = op->sync;
-    struct repli_retry *retry = op->retry;
-    const enum origin origin = op->is_in_custody       ? ORIGIN_CUSTODY
-                               : op->deliver_or_hint   ? ORIGIN_INTERNAL
-                               : op->is_counter_leader ? ORIGIN_COUNTER_LEADER
-                               : op->is_check          ? ORIGIN_CHECK
-                               : op->is_committed      ? ORIGIN_COMMITTED
-                                                       : ORIGIN_CLIENT;
-    op->write = NULL;
-    op->retry = NULL;
-    repli_timer_disarm(repl, &op->timer);
-    repl->client_requests -= !op->deliver_or_hint;
-
-    /* An idle op must not keep its own replacement from being admitted. */
-    if (op->pending == 0) {
-        repli_release_admission(repl, op->admitted);
-        op->admitted = 0;
-    }
-
-    op->pending++;
-    op->dropped = start_write(repl, write, origin, deadline_ns, deferred_us, sync, retry);
-    op_release(repl, op);
-}
-
-/* Replans the outdated ops for which a newer epoch has arrived, and the delayed ops once writes are
- * allowed. */
-static void replan_outdated_ops(struct repl *repl, struct repli_timer *timer)
-{
-    const bool allows_writes = repli_gossip_allows_writes(repl);
-    for (struct repli_write_op *op = LIST_FIRST(&repl->writes->ops); op;) {
-        if (op->is_delayed && !allows_writes)
-            repli_timer_arm_after(repl, timer, REPLI_CATCH_UP_POLL_NS);
-
-        const bool is_due = op->is_delayed ? allows_writes : repl_epoch(repl) > op->epoch;
-        if (op->write && op->outdated && !is_due && repli_is_coordinator_only(repl)) {
-            /* Poll a member; its reply carries the cluster's current epoch. */
-            REPLI_EACH_SUBSYSTEM (repl, subsystem, await_liveness)
-                (void)subsystem->await_liveness(repl, repli_now(repl));
-            repli_timer_arm_after(repl, timer, EPOCH_POLL_NS);
-        }
-
-        if (!op->write || !op->outdated || !is_due) {
-            op = LIST_NEXT(op, link);
-            continue;
-        }
-        op_replan(repl, op);
-        op = LIST_FIRST(&repl->writes->ops); /* the `done` callback may have freed any op */
-    }
-}
-
-static void writes_on_epoch(struct repl *repl)
-{
-    if (repl->writes && !LIST_EMPTY(&repl->writes->ops))
-        repli_timer_arm_after(repl, &repl->writes->replan, 0);
-}
-
-/* Giving up on replicas before the timeout. */
-
-/* Stops waiting for the remote replicas that have not acknowledged and stores their hints now. */
-static void op_stop_waiting(struct repl *repl, struct repli_write_op *op)
+void repli_op_stop_waiting(struct repl *repl, struct repli_write_op *op)
 {
     op->pending++; /* keeps the op alive during the loop */
     for (struct repli_write_unit *unit = op->units; unit; unit = unit->next)
@@ -1136,72 +867,10 @@ static void op_stop_waiting(struct repl *repl, struct repli_write_op *op)
             repli_call_cancel(repl, &slot->call);
             finish_slot(repl, slot, REPLI_SLOT_LOST);
         }
-    op_release(repl, op);
+    repli_op_release(repl, op);
 }
 
-/* Returns true if the op waits for a replica that has answered no write since the op started. */
-static bool awaits_silent_replica(const struct repl *repl, const struct repli_write_op *op)
-{
-    for (const struct repli_write_unit *unit = op->units; unit; unit = unit->next)
-        for (uint16_t i = 0; i < unit->slot_count; i++)
-            if (unit->slots[i].call.pending &&
-                repl->writes->replied_ns[unit->slots[i].member % REPLI_REPLY_TIMES] <
-                    op->started_ns)
-                return true;
-    return false;
-}
-
-/* Stops waiting for the silent replicas of writes that have been answered (invariant 7). A draining
- * node may exit before its writes time out, so it stops waiting for all replicas of such writes.
- * Its other writes are given until REPL_DRAIN_NS after the start of the drain. */
-static void on_give_up_timer(struct repl *repl, struct repli_timer *timer)
-{
-    const bool all =
-        repl->draining && repli_now(repl) - repl->writes->drain_started_ns >= REPL_DRAIN_NS;
-    (void)timer;
-
-    for (struct repli_write_op *op = LIST_FIRST(&repl->writes->ops), *next; op; op = next) {
-        next = LIST_NEXT(op, link);
-        const bool is_answered = !op->write || op->is_in_custody;
-        if (all || (is_answered && (repl->draining || awaits_silent_replica(repl, op))))
-            op_stop_waiting(repl, op);
-    }
-    arm_give_up_timer(repl);
-}
-
-/* The timer runs while the node drains, or while requests hold more than half of their memory. */
-static void arm_give_up_timer(struct repl *repl)
-{
-    struct repli_writes *write_state = repl->writes;
-
-    if ((repl->draining || repli_writes_are_crowded(repl)) && !LIST_EMPTY(&write_state->ops) &&
-        !repli_timer_is_armed(&write_state->give_up))
-        repli_timer_start(repl, &write_state->give_up, on_give_up_timer,
-                          repl->draining ? DRAIN_POLL_NS : CROWDED_POLL_NS);
-}
-
-static void writes_drain(struct repl *repl)
-{
-    repl->writes->drain_started_ns = repli_now(repl);
-    repli_batch_notify_all(repl);
-    repli_custody_drain(repl);
-    arm_give_up_timer(repl);
-}
-
-/* Subsystem lifecycle. */
-
-static int writes_open(struct repl *repl, struct base_err *err)
-{
-    repl->writes = calloc(1, sizeof *repl->writes);
-    if (!repl->writes)
-        return base_err_no_memory(err, "cluster: writes");
-    repl->writes->replan.fired = replan_outdated_ops;
-    return BASE_OK;
-}
-
-/* Cancels the op's RPCs, fails its write with CLOSED unless it was already answered, and frees the
- * op. */
-static void op_close(struct repl *repl, struct repli_write_op *op)
+void repli_op_close(struct repl *repl, struct repli_write_op *op)
 {
     for (struct repli_write_unit *unit = op->units; unit; unit = unit->next) {
         for (uint16_t i = 0; i < unit->slot_count; i++)
@@ -1216,35 +885,5 @@ static void op_close(struct repl *repl, struct repli_write_op *op)
         complete_write(repl, op, BASE_E_CLOSED, op->units);
     }
     op->pending = 0;
-    op_free(repl, op);
+    repli_op_free(repl, op);
 }
-
-static void writes_close(struct repl *repl)
-{
-    struct repli_writes *write_state = repl->writes;
-    if (!write_state)
-        return;
-    repli_timer_disarm(repl, &write_state->give_up);
-    repli_timer_disarm(repl, &write_state->replan);
-    while (!LIST_EMPTY(&write_state->ops))
-        op_close(repl, LIST_FIRST(&write_state->ops));
-    repli_custody_close(repl);
-    repli_batch_notify_close(repl);
-    repli_replica_write_close(repl);
-    for (struct repli_write_op *op; (op = write_state->free_ops) != NULL;) {
-        write_state->free_ops = op->next_free;
-        base_arena_fini(&op->arena);
-        free(op);
-    }
-    free(write_state);
-    repl->writes = NULL;
-}
-
-const struct repli_subsystem repli_writes_subsystem = {
-    .open = writes_open,
-    .drain = writes_drain,
-    .is_idle = repli_batch_notify_is_idle,
-    .close = writes_close,
-    .handle = repli_writes_handle,
-    .on_epoch = writes_on_epoch,
-};

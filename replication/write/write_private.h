@@ -19,6 +19,8 @@
 
 /* Maximum bytes in a unit. A logged batch or a single mutation may exceed it. */
 #define REPLI_WRITE_MESSAGE_MAX (256u * 1024u)
+/* How often a coordinator-only node polls for the epoch that a rejected write is waiting for. */
+#define REPLI_EPOCH_POLL_NS UINT64_C(100000000)
 #define REPLI_WRITE_OP_COST 1536u /* admission cost of an op in addition to its mutations */
 
 /* The state of a write to one replica. */
@@ -207,6 +209,22 @@ struct repli_write_op {
     struct repl_store_op first_store_op;
 };
 
+/* Returns a listed op for `write`, which takes over `cost` admitted bytes, or NULL if memory is
+ * exhausted. This function and the next five are defined in coordinator.c. */
+struct repli_write_op *repli_op_new(struct repl *repl, struct repl_write *write, size_t cost);
+/* Frees an op that has neither a write nor a reference. */
+void repli_op_free(struct repl *repl, struct repli_write_op *op);
+/* Sends a planned op, or delays it until this node has caught up. It may free the op. */
+void repli_op_start(struct repl *repl, struct repli_write_op *op);
+/* Drops a reference to the op. The last one completes an internal write, sends BATCH_DONE if every
+ * replica has the write or a hint, and frees the op. */
+void repli_op_release(struct repl *repl, struct repli_write_op *op);
+/* Stops waiting for the remote replicas that have not acknowledged, and stores their hints now. It
+ * may free the op. */
+void repli_op_stop_waiting(struct repl *repl, struct repli_write_op *op);
+/* Cancels the op's RPCs, fails its write with CLOSED unless it was answered, and frees the op. */
+void repli_op_close(struct repl *repl, struct repli_write_op *op);
+
 /* Validates the mutations of op->write, groups them into units and creates a slot for each replica,
  * noting which are alive. Sends nothing. Returns OK, or INVALID, STALE, UNAVAILABLE or NOMEM with
  * `outcome` filled in. Defined in plan.c. */
@@ -233,7 +251,7 @@ void repli_write_skip_settled(struct repli_write_op *op);
 /* Records in op->retry the slots that a failed op has settled. */
 void repli_write_note_settled(const struct repli_write_op *op);
 /* Works like repli_write_deliver_or_hint() for a write that the caller repeats until it succeeds.
- * A failed attempt also adds its receipts to `sync`. Defined in coordinator.c. */
+ * A failed attempt also adds its receipts to `sync`. Defined in start.c. */
 void repli_write_retry(struct repl *repl, struct repl_write *write, int64_t deferred_us,
                        struct repli_sync *sync, struct repli_retry *retry);
 
@@ -329,7 +347,7 @@ void repli_write_start_check(struct repl *repl, struct repl_write *write);
 /* Works like repli_write_start_plain() for a batch that has passed its check. */
 void repli_write_start_checked(struct repl *repl, struct repl_write *write);
 /* Works like repli_write_retry() for the replicas in other data centres only, and is
- * never rejected as overloaded. Defined in coordinator.c. */
+ * never rejected as overloaded. Defined in start.c. */
 void repli_write_to_remote(struct repl *repl, struct repl_write *write, struct repli_retry *retry);
 
 /* The replica side (replica.c). */
@@ -343,7 +361,7 @@ void repli_replica_write_close(struct repl *repl);
 /* Handles a WRITE, WRITE_BATCH, REPAIR, HINTED or CUSTODY request. */
 void repli_writes_handle(struct repl *repl, struct repl_inbound *in);
 
-/* The state of the write subsystem (coordinator.c). */
+/* The state of the write subsystem (start.c). */
 
 enum { REPLI_REPLY_TIMES = 256 };
 
