@@ -75,8 +75,8 @@ struct repli_pace {
     uint64_t fastest_ns; /* the quickest acknowledgment, which bounds the round-trip time */
 };
 #define REPLI_PACE_INIT ((struct repli_pace){REPLI_SMALL_BYTES_MAX, UINT64_MAX})
-/* What was acknowledged: a piece, a request that was also executed, or one in a sliding window. */
-enum repli_sample { REPLI_SAMPLE_PIECE, REPLI_SAMPLE_WORK, REPLI_SAMPLE_WINDOW };
+/* What was acknowledged: a piece, a request that was also executed, or a burst of requests. */
+enum repli_sample { REPLI_SAMPLE_PIECE, REPLI_SAMPLE_WORK, REPLI_SAMPLE_BURST };
 /* Adapts the pace to the news that `bytes` in flight were acknowledged after `took_ns`. */
 void repli_pace_observe(const struct repl *repl, struct repli_pace *pace, size_t bytes,
                         uint64_t took_ns, enum repli_sample sample);
@@ -292,9 +292,10 @@ struct repli_paxos_hooks {
     /* Reports the result of writing these mutations. Called only while `repl->undecided` or
      * `repl->standing_count` is nonzero. */
     void (*written)(struct repl *repl, struct base_slice group, int rc);
-    /* Returns whether the mutation, of which `encoded` holds the bytes, is an accepted value. */
-    bool (*has_accepted)(struct repl *repl, const struct model_mutation *m,
-                         struct base_slice encoded);
+    /* Returns the partition's accepted mutation, or an empty slice. It is valid until Paxos next
+     * runs. `pkey` must be a valid key. */
+    struct base_slice (*get_accepted)(const struct repl *repl, struct base_uuid table_id,
+                                      struct base_slice pkey);
     /* Searches the start of `piece` for that of a large accepted mutation. Returns the part of that
      * mutation which would follow the piece, or an empty slice. It is valid during the call. */
     struct base_slice (*find_continuation)(const struct repl *repl, struct base_slice piece);

@@ -5,8 +5,11 @@
 
 #include "base/checksum.h"
 #include "base/compress.h"
+#include "model/row/mutation.h"
+#include "model/type/key.h"
 
 enum { HEADS_MAX = 64, BALLOT_LEN = 8 };
+enum form { FORM_CHAIN, FORM_CHAIN_AND_COMMIT, FORM_ACCEPTED };
 #define BODY_LEN_MIN 1024u
 #define BODY_LEN_MAX ((size_t)256 << 10) /* also of a base */
 
@@ -71,6 +74,43 @@ static struct base_slice join_bases(const struct repli_bases *bases, bool uses_c
     return base_buf_view(out);
 }
 
+static void put_header(struct base_buf *out, struct base_uuid table_id, enum form form,
+                       struct base_slice body)
+{
+    base_buf_add(out, table_id.bytes, sizeof table_id.bytes);
+    base_buf_add_u8(out, (uint8_t)form);
+    base_buf_add_varint(out, body.len);
+    base_buf_add_le64(out, base_checksum(body.data, body.len));
+}
+
+int repli_delta_encode_accepted(struct base_slice body, struct base_buf *out)
+{
+    struct base_reader in = base_reader(body);
+    if (body.len > BODY_LEN_MAX)
+        return BASE_E_LIMIT;
+
+    put_header(out, (struct base_uuid){0}, FORM_ACCEPTED, body);
+    for (struct model_mutation m; base_reader_left(&in) && model_mutation_decode(&in, &m);) {
+        base_buf_add(out, m.table_id.bytes, sizeof m.table_id.bytes);
+        base_buf_add_bytes(out, m.pkey);
+    }
+    return base_buf_end(out);
+}
+
+/* Appends the accepted mutations of the partitions that `in` lists, up to `len` bytes in all. */
+static void join_accepted(struct repl *repl, struct base_reader in, size_t len,
+                          struct base_buf *out)
+{
+    struct base_uuid table_id;
+    struct base_slice pkey;
+    while (base_get_uuid(&in, &table_id) && base_get_bytes(&in, &pkey) && pkey.len &&
+           model_pkey_len(pkey) == pkey.len) {
+        const struct base_slice mutation = repl->paxos_hooks->get_accepted(repl, table_id, pkey);
+        if (mutation.len <= len - out->len)
+            base_buf_add_slice(out, mutation);
+    }
+}
+
 int repli_delta_encode(const struct repli_bases *bases, struct base_uuid relay,
                        struct base_slice body, struct base_buf *out)
 {
@@ -78,11 +118,7 @@ int repli_delta_encode(const struct repli_bases *bases, struct base_uuid relay,
         bases->bytes[REPLI_BASE_COMMIT].len && base_uuid_equal(relay, bases->relay);
     struct base_buf joined;
 
-    base_buf_add(out, bases->table_id.bytes, sizeof bases->table_id.bytes);
-    base_buf_add_u8(out, uses_commit);
-    base_buf_add_varint(out, body.len);
-    base_buf_add_le64(out, base_checksum(body.data, body.len));
-
+    put_header(out, bases->table_id, uses_commit ? FORM_CHAIN_AND_COMMIT : FORM_CHAIN, body);
     base_buf_record(out, base_compress_delta(join_bases(bases, uses_commit, &joined), body, out));
     base_buf_fini(&joined);
     return base_buf_end(out);
@@ -93,20 +129,23 @@ bool repli_delta_decode(struct repl *repl, struct base_slice delta, struct base_
     struct base_reader in = base_reader(delta);
     struct base_uuid table_id;
     uint64_t len, checksum;
-    uint8_t uses_commit;
-    if (!base_get_uuid(&in, &table_id) || !base_get_u8(&in, &uses_commit) ||
-        !base_get_varint(&in, &len) || !base_get_u64le(&in, &checksum) || len == 0 ||
-        len > BODY_LEN_MAX || base_buf_reserve(out, len) != BASE_OK)
+    uint8_t form;
+    if (!base_get_uuid(&in, &table_id) || !base_get_u8(&in, &form) || !base_get_varint(&in, &len) ||
+        !base_get_u64le(&in, &checksum) || len == 0 || len > BODY_LEN_MAX ||
+        base_buf_reserve(out, len) != BASE_OK)
         return false;
 
-    struct base_buf joined;
-    const struct base_slice bases = join_bases(find_bases(repl, table_id), uses_commit, &joined);
-    const int rc =
-        base_decompress_delta(bases, base_slice(in.next, base_reader_left(&in)), out->data, len);
-    base_buf_fini(&joined);
-
-    out->len = rc == BASE_OK ? len : 0;
-    return rc == BASE_OK && base_checksum(out->data, len) == checksum;
+    if (form == FORM_ACCEPTED) {
+        join_accepted(repl, in, len, out);
+    } else {
+        struct base_buf joined;
+        const struct base_slice bases =
+            join_bases(find_bases(repl, table_id), form != FORM_CHAIN, &joined);
+        const struct base_slice frame = base_slice(in.next, base_reader_left(&in));
+        out->len = base_decompress_delta(bases, frame, out->data, len) == BASE_OK ? len : 0;
+        base_buf_fini(&joined);
+    }
+    return out->len == len && base_checksum(out->data, len) == checksum;
 }
 
 void repli_delta_close(struct repl *repl)

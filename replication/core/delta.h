@@ -7,6 +7,9 @@
  * body is compressed (forward.h). A checksum detects a relay with other bases, which then asks for
  * the plain request. Bases therefore affect only the cost.
  *
+ * The write of a large transaction is a delta too, whose bases are the parts that the receiver has
+ * accepted (docs/decisions/0078-large-rows.md).
+ *
  * All functions must be called inside an event. */
 #ifndef REPLICATION_CORE_DELTA_H
 #define REPLICATION_CORE_DELTA_H
@@ -33,6 +36,9 @@ const struct repli_bases *repli_delta_find(struct repl *repl, unsigned verb,
 /* Appends the delta of `body` that the member `relay` can decode. Fails with NOMEM or LIMIT. */
 BASE_MUST int repli_delta_encode(const struct repli_bases *bases, struct base_uuid relay,
                                  struct base_slice body, struct base_buf *out);
+/* Appends a delta that only names the partitions of the mutations in `body`. A member can decode it
+ * if it has accepted all of them in Paxos. Fails with NOMEM or LIMIT. */
+BASE_MUST int repli_delta_encode_accepted(struct base_slice body, struct base_buf *out);
 /* Restores a body from untrusted bytes into `out`, which must be empty. Returns false if they are
  * malformed, if they need other bases, or if memory is exhausted. */
 bool repli_delta_decode(struct repl *repl, struct base_slice delta, struct base_buf *out);

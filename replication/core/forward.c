@@ -71,6 +71,8 @@ static uint64_t get_wait_ns(const struct repli_fanout *fanout, bool is_delta, bo
     const uint64_t wait_ns = WAIT_NS + fanout->body.len * WAIT_NS_PER_BYTE;
     if (has_pieces) /* The caller renews the wait while they arrive. */
         return fanout->timeout_ns / (fanout->is_background ? 2 : 3);
+    if (fanout->is_paced)
+        return fanout->timeout_ns / 2;
     if (fanout->is_background && !is_delta && fanout->body.len >= LARGE_LEN_MIN)
         return fanout->timeout_ns;
     return wait_ns < fanout->timeout_ns / 3 ? wait_ns : fanout->timeout_ns / 3;
@@ -99,10 +101,11 @@ static void start_group(struct repl *repl, const struct repli_fanout *fanout,
     struct base_buf message, delta;
 
     base_buf_init(&delta, SIZE_MAX);
-    const bool is_delta =
-        bases &&
-        repli_delta_encode(bases, group[relay].member->host_id, fanout->body, &delta) == BASE_OK &&
-        delta.len < fanout->body.len;
+    const int delta_rc =
+        fanout->is_accepted ? repli_delta_encode_accepted(fanout->body, &delta)
+        : bases ? repli_delta_encode(bases, group[relay].member->host_id, fanout->body, &delta)
+                : BASE_E_NOTFOUND;
+    const bool is_delta = delta_rc == BASE_OK && delta.len < fanout->body.len;
 
     base_buf_init(&message, SIZE_MAX);
     if ((count == 1 && !is_delta) ||
@@ -160,16 +163,19 @@ void repli_fanout_add(struct repl *repl, struct repli_fanout *fanout, struct rep
     const struct repli_fanout_call to = {call, member};
     const size_t len = fanout->body.len;
 
-    if (!repli_is_remote(repl, member) || !call->bytes || !is_forwardable(fanout->verb) ||
-        len < BODY_LEN_MIN || len + HEADER_LEN_MAX > repl->config.message_size_max ||
+    if (!call->bytes || !is_forwardable(fanout->verb) || len < BODY_LEN_MIN ||
+        len + HEADER_LEN_MAX > repl->config.message_size_max ||
         !repl_has_feature(repl, REPL_FEATURE_FORWARDING)) {
         start_directly(repl, fanout, to);
-        return;
+    } else if (repli_is_remote(repl, member)) {
+        if (fanout->count == BASE_COUNT(fanout->calls))
+            repli_fanout_flush(repl, fanout);
+        fanout->calls[fanout->count++] = to;
+    } else if (fanout->is_accepted) {
+        start_group(repl, fanout, &to, 1);
+    } else {
+        start_directly(repl, fanout, to);
     }
-
-    if (fanout->count == BASE_COUNT(fanout->calls))
-        repli_fanout_flush(repl, fanout);
-    fanout->calls[fanout->count++] = to;
 }
 
 /* The members. */

@@ -24,7 +24,10 @@ struct repli_fanout {
     enum repl_verb verb;
     struct base_slice body;
     uint64_t timeout_ns;
-    bool is_background; /* no client waits for the other data centres; false unless it is set */
+    /* These are false unless they are set. */
+    bool is_paced;      /* the body may queue behind a burst of others */
+    bool is_accepted;   /* the members have probably accepted the body's mutations in Paxos */
+    bool is_background; /* no client waits for the other data centres */
 };
 /* Prepares a request, with the arguments of repli_call_start() that all its calls share. */
 static inline void repli_fanout_init(struct repli_fanout *fanout, enum repl_verb verb,
@@ -34,7 +37,7 @@ static inline void repli_fanout_init(struct repli_fanout *fanout, enum repl_verb
     fanout->verb = verb;
     fanout->body = body;
     fanout->timeout_ns = timeout_ns;
-    fanout->is_background = false;
+    fanout->is_paced = fanout->is_accepted = fanout->is_background = false;
 }
 /* Starts `call` to `member` on REPL_LANE_POINT as repli_call_start() does, now or in
  * repli_fanout_flush(). The request is forwarded only if call->bytes holds the body, which must

@@ -48,21 +48,20 @@ static double get_timeout_ns(const struct repl *repl)
 }
 
 /* A link is idle between two pieces, so each should take four round trips. It may take half of the
- * timeout, so that it survives when another transfer joins it. A sliding window gets less, because
- * small requests queue behind it. */
+ * timeout, so that it survives when another transfer joins it. A burst of requests gets less,
+ * because small requests queue behind it. */
 void repli_pace_observe(const struct repl *repl, struct repli_pace *pace, size_t bytes,
                         uint64_t took_ns, enum repli_sample sample)
 {
     pace->fastest_ns = took_ns < pace->fastest_ns ? took_ns : pace->fastest_ns;
-    const bool is_window = sample == REPLI_SAMPLE_WINDOW;
+    const bool is_burst = sample == REPLI_SAMPLE_BURST;
     const double took = (double)took_ns + 1, trip = (double)pace->fastest_ns;
-    const double longest = get_timeout_ns(repl) / (is_window ? 3 : 2);
-    const double target =
-        fmin(longest, fmax(get_timeout_ns(repl) / 14, (is_window ? 3 : 4) * trip));
+    const double longest = get_timeout_ns(repl) / (is_burst ? 3 : 2);
+    const double target = fmin(longest, fmax(get_timeout_ns(repl) / 14, (is_burst ? 3 : 4) * trip));
 
     /* A burst may pass faster than the link's rate, so the growth is limited. TCP needs further
      * round trips while its own window grows, so a piece is allowed two, and a small excess. */
-    const double delay = fmin(is_window ? trip : 2 * trip, 0.8 * took);
+    const double delay = fmin(is_burst ? trip : 2 * trip, 0.8 * took);
     const double factor =
         took < target ? fmin(4, (target - delay) / (took - delay)) : target / took;
     const double fitting = fmin((double)bytes * factor, REPLI_BODY_SIZE_MAX);

@@ -633,6 +633,8 @@ struct repl_write {
     /* Only for repli_write_start_committed(): another write of these mutations, the twin, has
      * started. This one then leaves out the other data centres if its level allows that. */
     bool has_twin;
+    /* Likewise: the replicas have probably accepted the mutations, so their keys may suffice. */
+    bool is_accepted;
     /* Only for repli_write_deliver_or_hint(): the mutations come from the batchlog, so the replicas
      * must apply them even beyond their soft limits. */
     bool is_owed;

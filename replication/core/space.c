@@ -46,7 +46,8 @@ static enum right classify(struct repl *repl, const struct model_mutation *m,
     /* A round of Paxos that has begun must finish, because reads wait for it. */
     if (model_mutation_is_empty(m) || base_uuid_equal(m->table_id, repl_paxos_table_id) ||
         base_uuid_equal(m->table_id, repl_paxos_done_table_id) ||
-        (table && repl->paxos_hooks && repl->paxos_hooks->has_accepted(repl, m, encoded)))
+        (table && repl->paxos_hooks &&
+         base_slice_equal(repl->paxos_hooks->get_accepted(repl, m->table_id, m->pkey), encoded)))
         return ALL_SPACE;
 
     const struct base_slice name = table ? table->name : BASE_SLICE_LIT("");

@@ -458,23 +458,43 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
 
 /* The time of a heartbeat replaces those that were derived from the size of the transaction, so it
  * may also shorten them. */
-void repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *i, uint64_t ballot,
-                                 uint64_t ns)
+static void apply_heartbeat(struct repl *repl, struct repli_instance *i, uint64_t ballot,
+                            uint64_t end_ns, bool is_being_resolved)
 {
-    const uint64_t end_ns = repli_now(repl) + repli_paxos_scale(repl, ns);
     if (i->promised == ballot && i->done < ballot &&
         (i->accepted < ballot || i->state == REPLI_VALUE_UNDECIDED)) {
         i->beating = ballot;
         i->lease_until_ns = end_ns;
     }
-    if (i->accepted == ballot) {
+    if (i->accepted == ballot || is_being_resolved) {
         repli_instance_schedule_recovery(repl, i, repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
         i->recover_at_ns += end_ns - repli_now(repl) - i->recovery_delay_ns;
-        i->fresh_until_ns = end_ns;
     }
+    if (i->accepted == ballot)
+        i->fresh_until_ns = end_ns;
 
     repli_instance_arm_timer(repl, i);
     repli_instance_free_if_idle(repl, i);
+}
+
+void repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *named, uint64_t ballot,
+                                 uint64_t ns, bool is_for_all)
+{
+    const uint64_t end_ns = repli_now(repl) + repli_paxos_scale(repl, ns);
+    const bool is_resolver =
+        named->promised == ballot && named->lease_priority == REPLI_PRIORITY_RESOLVER;
+    const struct base_uuid id = repli_instance_get_transaction(named);
+
+    apply_heartbeat(repl, named, ballot, end_ns, false);
+    if (!is_for_all)
+        return;
+
+    /* A resolver follows the pace of its link, so it may not have reached all parts yet. */
+    BASE_HASH_FOREACH (struct repli_instance, i, &repl->paxos->instances, by_key) {
+        const bool is_being_resolved = is_resolver && repli_instance_is_part_of(i, id);
+        if (i->promised == ballot || i->accepted == ballot || is_being_resolved)
+            apply_heartbeat(repl, i, ballot, end_ns, is_being_resolved);
+    }
 }
 
 /* Returns whether a recovery round would only disturb a resolution, would only repeat a write whose
@@ -483,7 +503,9 @@ static bool must_postpone_recovery(const struct repl *repl, const struct repli_i
 {
     return (i->state == REPLI_VALUE_UNDECIDED && i->progress == REPLI_UPDATES_VIEWS) ||
            is_firmly_leased(repl, i) || repli_transaction_is_resolving(repl, i) ||
-           (repli_instance_is_part(i) && repl->paxos->proposal_count >= REPLI_PAXOS_RECOVERIES_MAX);
+           (repli_instance_is_part(i) &&
+            (repl->paxos->proposal_count >= REPLI_PAXOS_RECOVERIES_MAX ||
+             repli_paxos_is_recovering_transaction(repl, i)));
 }
 
 /* Runs when a lease ends or an accepted value is overdue. For an overdue value it starts a recovery
@@ -880,11 +902,11 @@ static void start_early_sync(struct repl *repl, struct repli_instance *i)
     repli_sync_local(repl, &early->sync, finish_early_sync);
 }
 
-bool repli_paxos_has_accepted(struct repl *repl, const struct model_mutation *m,
-                              struct base_slice encoded)
+struct base_slice repli_paxos_get_accepted(const struct repl *repl, struct base_uuid table_id,
+                                           struct base_slice pkey)
 {
-    const struct repli_instance *i = repli_instance_find(repl, &m->table_id, m->pkey);
-    return i && holds_mutation(i, encoded);
+    const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
+    return i && i->accepted ? base_slice(i->value_bytes.data, i->mutation_len) : BASE_SLICE_LIT("");
 }
 
 /* Records that the store has applied the accepted value, and resumes the reads that wait for it. */

@@ -543,7 +543,8 @@ static void run(struct repli_txn *t, struct repli_txn *paused, struct repl_trans
     }
 
     t->client = client;
-    const size_t units = (spec->footprint.len + spec->coming_len) / BYTES_PER_UNIT;
+    t->size_bytes = spec->footprint.len + spec->coming_len;
+    const size_t units = t->size_bytes / BYTES_PER_UNIT;
     t->size_units = units < UNITS_MAX ? units : UNITS_MAX;
     repl->client_requests++;
     repli_txn_set_timeout(t, client->timeout_ns,

@@ -134,7 +134,7 @@ static const struct repli_paxos_hooks paxos_hooks = {
     .may_read = repli_paxos_may_read,
     .writing = repli_paxos_on_writing,
     .written = repli_paxos_on_written,
-    .has_accepted = repli_paxos_has_accepted,
+    .get_accepted = repli_paxos_get_accepted,
     .start = repli_proposal_start,
 };
 

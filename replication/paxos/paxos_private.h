@@ -240,6 +240,9 @@ struct repli_paxos {
     /* The lightweight transactions and recovery rounds in progress (proposer.c). */
     LIST_HEAD(, repli_proposal) proposals;
     size_t proposal_count;
+    /* The last transaction that a recovery round has found to be done, or zeros. No resolver will
+     * prune its other parts, so their rounds need not wait for each other. */
+    struct base_uuid ended_transaction;
     /* Partitions that hash together share a queue (contention_queue.c). */
     struct repli_contention_queue {
         TAILQ_HEAD(, repli_round) rounds;
@@ -363,9 +366,9 @@ bool repli_paxos_on_writing(struct repl *repl, struct base_slice group);
 /* Reports the result of writing `group` to the local store. If it is OK, marks matching accepted
  * values as written, and resumes the reads and PREPAREs that wait for them. */
 void repli_paxos_on_written(struct repl *repl, struct base_slice group, int rc);
-/* Returns whether `encoded`, whose decoded form is `m`, is its partition's accepted mutation. */
-bool repli_paxos_has_accepted(struct repl *repl, const struct model_mutation *m,
-                              struct base_slice encoded);
+/* See repli_paxos_hooks.get_accepted. */
+struct base_slice repli_paxos_get_accepted(const struct repl *repl, struct base_uuid table_id,
+                                           struct base_slice pkey);
 /* See repli_paxos_hooks.claim and repli_paxos_hooks.release_claim. */
 BASE_MUST int repli_paxos_claim(struct repl *repl, const struct model_read *cmd);
 void repli_paxos_release_claim(struct repl *repl, const struct model_read *cmd);
@@ -403,11 +406,18 @@ static inline bool repli_instance_is_part(const struct repli_instance *instance)
 {
     return instance->mutation_len + REPLI_LEASED_ID_LEN < instance->value_bytes.len;
 }
+/* Returns the id of the transaction whose part the instance holds, or zeros. */
+static inline struct base_uuid repli_instance_get_transaction(const struct repli_instance *i)
+{
+    struct base_uuid id = {0};
+    if (repli_instance_is_part(i))
+        memcpy(id.bytes, i->value_bytes.data + i->mutation_len, sizeof id.bytes);
+    return id;
+}
 /* Returns whether the accepted value belongs to the transaction `id`. */
 static inline bool repli_instance_is_part_of(const struct repli_instance *i, struct base_uuid id)
 {
-    return repli_instance_is_part(i) &&
-           memcmp(i->value_bytes.data + i->mutation_len, id.bytes, sizeof id.bytes) == 0;
+    return repli_instance_is_part(i) && base_uuid_equal(repli_instance_get_transaction(i), id);
 }
 /* Returns whether the instance holds a value that may have been accepted before range ownership
  * last changed. A value loaded from disk counts, because its epoch is not stored. */
@@ -431,9 +441,11 @@ void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **lis
  * arranges to reject a PREPARE that is still in flight (acceptor.c). */
 void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *instance,
                                    uint64_t ballot);
-/* Handles a heartbeat, with which the proposer of `ballot` asks to be left alone for `ns` more. */
+/* Handles a heartbeat, with which the proposer of `ballot` asks to be left alone for `ns` more.
+ * With `is_for_all` it also covers the other instances that have this ballot, or a part of the same
+ * transaction. May free any of them. */
 void repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *instance,
-                                 uint64_t ballot, uint64_t ns);
+                                 uint64_t ballot, uint64_t ns, bool is_for_all);
 /* Grants the promise to the next eligible waiting PREPARE. After a write (`changed`), the others
  * receive the current rows. May free the instance. */
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *instance,
@@ -654,6 +666,8 @@ void repli_round_suspend(struct repl *repl, struct repli_round *round);
  * (`is_done`), or else that its promise is released. */
 void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *round,
                                   uint64_t ballot, bool is_done);
+/* Makes round->heartbeat fire at once, unless it is NULL or armed. */
+void repli_round_start_heartbeats(struct repl *repl, const struct repli_round *round);
 /* Queues a heartbeat for each replica that was contacted (repli_paxos_send_heartbeat()). */
 void repli_round_send_heartbeats(struct repl *repl, const struct repli_round *round, uint64_t ns);
 /* Returns a ballot above `rejected` and above all that this node has used. */
@@ -784,6 +798,10 @@ void repli_proposal_acquire(struct repl *repl, struct repl_write *write, uint64_
  * LOCAL_SERIAL does. Returns false if too many proposals are in progress or planning fails. */
 bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *table_id,
                                    struct base_slice pkey, bool for_local_client);
+/* Returns whether a recovery round is running for a part of the same transaction as the instance's.
+ * That round will start a resolver for all parts, unless the transaction has ended. */
+bool repli_paxos_is_recovering_transaction(const struct repl *repl,
+                                           const struct repli_instance *instance);
 /* Fails all proposals in progress with CLOSED. */
 void repli_proposals_close(struct repl *repl);
 

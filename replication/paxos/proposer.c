@@ -80,6 +80,7 @@ struct repli_proposal {
     LIST_ENTRY(repli_proposal) link;
     struct repl_write *write;        /* NULL after the response, and in a recovery round */
     bool is_recovery;                /* a recovery round for the local acceptor */
+    struct base_uuid transaction;    /* of that acceptor's part, or zeros */
     struct repli_standing *standing; /* see repli_proposal_acquire() */
     bool is_for_local_client;        /* see repli_paxos_recover_partition() */
     struct base_arena arena;
@@ -678,6 +679,7 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
         const uint64_t ballot = last ? p->round.found_accepted : p->round.found_done;
         if (ballot)
             repli_round_notify_acceptors(repl, &p->round, ballot, true);
+        repl->paxos->ended_transaction = p->transaction;
         release_promises(repl, p);
         end_proposal(repl, p, BASE_OK);
     } else if (!repli_round_has_current_rows(repl, &p->round)) {
@@ -992,11 +994,24 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
         return false;
     }
 
+    const struct repli_instance *i = repli_instance_find(repl, table_id, pkey);
+    p->transaction = i ? repli_instance_get_transaction(i) : (struct base_uuid){0};
     p->is_recovery = true;
     p->round.deadline_ns = p->started_ns + repl->config.conditional_timeout_ns;
     repli_timer_arm(repl, &p->deadline, p->round.deadline_ns);
     begin_round(repl, p);
     return true;
+}
+
+bool repli_paxos_is_recovering_transaction(const struct repl *repl, const struct repli_instance *i)
+{
+    if (repli_instance_is_part_of(i, repl->paxos->ended_transaction))
+        return false;
+
+    const struct repli_proposal *p = LIST_FIRST(&repl->paxos->proposals);
+    while (p && !repli_instance_is_part_of(i, p->transaction))
+        p = LIST_NEXT(p, link);
+    return p != NULL;
 }
 
 void repli_proposals_close(struct repl *repl)

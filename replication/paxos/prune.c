@@ -22,7 +22,8 @@ enum round_end {
     END_RELEASED, /* the promise is released */
     END_WRITTEN,  /* a majority has written the value */
     END_DROPPED,  /* the acceptor drops a value whose outcome is unknown; never sent to a peer */
-    END_NOT_YET,  /* a heartbeat, the only entry that has a time */
+    END_NOT_YET,  /* a heartbeat; only it and the next kind have a time */
+    END_NONE_YET, /* a heartbeat for all partitions that have this ballot */
 };
 static const char *const end_names[] = {"released", "done", "dropped"};
 
@@ -30,6 +31,8 @@ struct repli_paxos_done_batch {
     struct repli_paxos_done_batch *next;
     struct base_uuid host_id;
     struct base_buf entries;
+    uint64_t beating;      /* the ballot of its last heartbeat, or 0 */
+    size_t beating_end_at; /* the offset of that entry's enum round_end */
 };
 
 static void free_batch(struct repli_paxos_done_batch *batch)
@@ -78,8 +81,14 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
         subsystem->batches = batch;
     }
 
-    if (base_buf_reserve(&batch->entries, 8 + 1 + 16 + 2 * BASE_VARINT_LEN_MAX + pkey.len) ==
-        BASE_OK) {
+    /* The heartbeats for each part of a large transaction would fill a slow link. */
+    if (end == END_NOT_YET && ballot == batch->beating) {
+        batch->entries.data[batch->beating_end_at] = END_NONE_YET;
+    } else if (base_buf_reserve(&batch->entries, 8 + 1 + 16 + 2 * BASE_VARINT_LEN_MAX + pkey.len) ==
+               BASE_OK) {
+        batch->beating = end == END_NOT_YET ? ballot : 0;
+        batch->beating_end_at = batch->entries.len + 8;
+
         uint8_t *p = batch->entries.data + batch->entries.len;
         base_put_le64(p, ballot);
         p[8] = (uint8_t)end;
@@ -282,18 +291,18 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
         uint64_t ballot, ms = 0;
         uint8_t end = END_RELEASED;
         const bool is_valid = base_get_u64le(&in, &ballot) && base_get_u8(&in, &end) &&
-                              end <= END_NOT_YET && base_get_uuid(&in, &table_id) &&
+                              end <= END_NONE_YET && base_get_uuid(&in, &table_id) &&
                               base_get_bytes(&in, &pkey) && pkey.len > 0 &&
                               model_pkey_len(pkey) == pkey.len && ballot < INT64_MAX &&
-                              (end != END_NOT_YET || base_get_varint(&in, &ms)) &&
+                              (end < END_NOT_YET || base_get_varint(&in, &ms)) &&
                               ms <= REPLI_PAXOS_RECOVER_MAX_NS / 1000000;
         if (!is_valid)
             break;
 
-        if (end == END_NOT_YET) {
+        if (end >= END_NOT_YET) {
             struct repli_instance *used = repli_instance_find_or_create(repl, &table_id, pkey);
             if (used)
-                repli_instance_on_heartbeat(repl, used, ballot, ms * 1000000);
+                repli_instance_on_heartbeat(repl, used, ballot, ms * 1000000, end == END_NONE_YET);
             continue;
         }
 

@@ -256,6 +256,12 @@ static void start_resolver(struct repl *repl, const struct repli_value *value, b
         return;
     }
 
+    for (const struct repli_part *part = t->parts; part < t->parts + t->part_count; part++) {
+        const size_t len =
+            repli_paxos_get_accepted(repl, part->round.table_id, part->round.pkey).len;
+        t->size_bytes = len > t->size_bytes ? len : t->size_bytes;
+    }
+
     repli_txn_set_timeout(t, 0, 0);
     repli_txn_begin_resolution(t);
 }
@@ -265,8 +271,19 @@ void repli_transaction_resolve(struct repl *repl, const struct repli_value *valu
     const struct repli_txn *same = LIST_FIRST(&repl->paxos->transactions);
     while (same && !base_uuid_equal(same->id, value->id))
         same = LIST_NEXT(same, link);
-    if (!same)
-        start_resolver(repl, value, is_local);
+    if (same)
+        return;
+
+    /* The list in this node's own primary saves a round that would fetch all linked parts. */
+    struct base_reader in = value->partitions;
+    struct model_transaction_partition first;
+    struct repli_value primary;
+    const struct repli_instance *i = value->is_linked && repli_value_next_partition(&in, &first)
+                                         ? repli_instance_find(repl, &first.table_id, first.pkey)
+                                         : NULL;
+    const bool has_list = i && repli_instance_is_part_of(i, value->id) &&
+                          repli_value_get(i->value_bytes, &primary) && !primary.is_linked;
+    start_resolver(repl, has_list ? &primary : value, is_local);
 }
 
 bool repli_transaction_is_resolving(const struct repl *repl, const struct repli_instance *instance)

@@ -560,7 +560,7 @@ static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
         repli_sync_credit(repl, repli_receipt_of(reply), sent_ns);
 }
 
-static void start_heartbeats(struct repl *repl, const struct repli_round *r)
+void repli_round_start_heartbeats(struct repl *repl, const struct repli_round *r)
 {
     if (r->heartbeat && !repli_timer_is_armed(r->heartbeat))
         repli_timer_arm_after(repl, r->heartbeat, 0);
@@ -571,7 +571,7 @@ static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_
     struct repli_round *r = BASE_CONTAINER(call, struct repli_vote, call)->of;
     r->slow_count += !r->is_slow;
     r->is_slow = true;
-    start_heartbeats(repl, r);
+    repli_round_start_heartbeats(repl, r);
 
     /* The timeout of a PREPARE includes the wait for competitors, which must not start again. */
     const uint64_t limit_ns = repli_now(repl) + repli_link_get_timeout_ns(repl, call->to);
@@ -594,9 +594,10 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
     r->known_done = r->highest_done;
     repli_round_stop(repl, r);
     if (body.len > REPLI_SMALL_BYTES_MAX)
-        start_heartbeats(repl, r);
+        repli_round_start_heartbeats(repl, r);
 
     repli_fanout_init(&fanout, verb, body, left + grace_ns);
+    fanout.is_paced = r->heartbeat && repli_timer_is_armed(r->heartbeat);
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
         vote->asked_ns = now;

@@ -43,6 +43,8 @@
  * PART_BYTES_MIN. More would exhaust the acceptors' admission limits and delay other requests. */
 #define OPEN_BYTES_MAX ((size_t)4 << 20)
 #define PART_BYTES_MIN ((size_t)4 << 10)
+#define MESSAGE_BYTES 128u /* of a request without its rows */
+#define DECIDE_NS_PER_BYTE 125u
 #define SLOW_PHASES_MAX 16u   /* later ones do not postpone the deadline, so that retries end */
 #define CHECKS_PER_TIMEOUT 4u /* see arm_deadline() */
 /* A transaction that starts so soon after the previous commit belongs to a series. */
@@ -238,19 +240,37 @@ static void on_deadline(struct repl *repl, struct repli_timer *timer)
         repli_txn_fail(t, BASE_E_TIMEOUT, repli_round_describe_timeout(&t->parts[0].round));
 }
 
-/* Renews the leases of a transaction that moves large messages, until it has ended. Before it has
- * proposed, its lease also covers the time for which `decide` occupies this thread. */
+static bool is_before_proposal(const struct repli_txn *t)
+{
+    return t->phase == PHASE_PREPARE || t->phase == PHASE_PAUSED;
+}
+
+/* Returns the time for which the acceptors wait after a heartbeat. Before the proposal, it also
+ * covers the time for which `decide` occupies this thread. */
+static uint64_t get_heartbeat_ns(const struct repli_txn *t)
+{
+    const uint64_t decide_ns = is_before_proposal(t) ? t->size_bytes * DECIDE_NS_PER_BYTE : 0;
+    return REPLI_PAXOS_HEARTBEAT_LEASE_NS + repli_paxos_get_allowance_ns(t->total) / 4 +
+           (decide_ns < t->lease_ns ? decide_ns : t->lease_ns);
+}
+
+/* Renews the leases of a large transaction until it has ended. One that waits for its client or for
+ * a competitor keeps them only for `lease_ns` after its last progress. */
 static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 {
     const struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, heartbeat);
-    uint64_t ns = REPLI_PAXOS_HEARTBEAT_LEASE_NS + repli_paxos_get_allowance_ns(t->total);
-    if (t->phase == PHASE_WAITING || t->phase == PHASE_PAUSED)
+    if (t->phase == PHASE_WAITING)
         return;
 
-    repli_timer_arm_after(repl, timer, ns / REPLI_PAXOS_HEARTBEATS_PER_LEASE);
-    ns = t->phase == PHASE_PREPARE && t->lease_ns > ns ? t->lease_ns : ns;
-    for (size_t i = 0; i < t->part_count; i++)
-        repli_round_send_heartbeats(repl, &t->parts[i].round, ns);
+    repli_timer_arm_after(repl, timer,
+                          REPLI_PAXOS_HEARTBEAT_LEASE_NS / REPLI_PAXOS_HEARTBEATS_PER_LEASE);
+    bool is_busy = !is_before_proposal(t) ||
+                   repli_now(repl) - t->burst_ns < repli_paxos_scale(repl, t->lease_ns);
+    for (size_t i = 0; i < t->part_count && !is_busy; i++)
+        is_busy = t->parts[i].state == PART_PENDING && t->parts[i].round.is_slow;
+
+    for (size_t i = 0; i < t->part_count && is_busy; i++)
+        repli_round_send_heartbeats(repl, &t->parts[i].round, get_heartbeat_ns(t));
 }
 
 static void on_retry(struct repl *repl, struct repli_timer *timer)
@@ -401,6 +421,8 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
     struct repli_value value;
     size_t count = 0;
     bool must_sync = false;
+    bool is_accepted =
+        repli_timer_is_armed(&t->heartbeat) && repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
     int rc = BASE_OK, majority = BASE_CL_LOCAL_QUORUM;
     base_buf_init(&group, SIZE_MAX / 2);
     for (size_t i = 0; i < t->part_count && rc == BASE_OK; i++) {
@@ -412,6 +434,9 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
         must_sync = must_sync || repli_round_must_sync_first(&part->round);
         majority = part->round.serial.local_only ? majority : BASE_CL_QUORUM;
         count++;
+
+        /* The pace follows the majority, so a data centre that it does not need may lag behind. */
+        is_accepted &= !repl->has_several_dcs || part->round.round_trip_ns;
     }
 
     struct commit_write *w = rc == BASE_OK && count ? calloc(1, sizeof *w) : NULL;
@@ -424,6 +449,7 @@ static int write_parts(struct repl *repl, struct repli_txn *t, bool at_level, bo
     w->base.write.spec = (struct model_write){.mutations = base_buf_view(&w->group),
                                               .mutation_count = count,
                                               .consistency = at_level ? t->level : majority};
+    w->base.write.is_accepted = is_accepted;
     w->base.done = on_level_write_done;
     w->base.write.done = on_majority_written;
     if (responds) {
@@ -587,9 +613,13 @@ static void choose_ballot(struct repli_txn *t, struct repli_part *part)
     if (part->repetitions > 1 && r->highest_rejected < ahead)
         r->highest_rejected = ahead;
 
+    /* The parts of a large transaction share a ballot if they can, and thus their heartbeats. */
+    const bool may_share = repli_timer_is_armed(&t->heartbeat) && t->ballot > r->ballot &&
+                           t->ballot > r->highest_rejected;
+    if (part->repetitions && !may_share)
+        t->ballot = repli_paxos_pick_ballot(t->repl, r->highest_rejected);
     r->previous_ballot = r->ballot;
-    r->ballot =
-        part->repetitions ? repli_paxos_pick_ballot(t->repl, r->highest_rejected) : t->ballot;
+    r->ballot = t->ballot;
 }
 
 /* Sends the request of the current phase to the part's replicas. */
@@ -609,8 +639,14 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     if (!is_preparing(t) && t->phase != PHASE_CONFIRM)
         return repli_round_send_value(repl, r, REPL_VERB_PAXOS_ACCEPT, part->value);
 
+    /* A long lease would outlast this node, so heartbeats renew a shorter one. */
+    const bool beats =
+        t->lease_ns > get_heartbeat_ns(t) && repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
+    if (beats)
+        repli_round_start_heartbeats(repl, r);
+
     const unsigned flags = get_prepare_flags(t, part);
-    r->lease_ns = t->lease_ns;
+    r->lease_ns = beats ? get_heartbeat_ns(t) : t->lease_ns;
     r->priority = t->priority;
     r->since_us = t->since_us;
     return repli_round_prepare(
@@ -619,21 +655,23 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
         flags & REPLI_PREPARE_SUMMARY ? part->footprint : part->empty_mutation);
 }
 
+/* Returns the bytes that the part's request and its response are expected to put on a link. */
+static size_t estimate_transfer(const struct repli_txn *t, const struct repli_part *part)
+{
+    if (t->phase == PHASE_PREPARE)
+        return MESSAGE_BYTES + part->read_spec.len + part->footprint.len;
+    if (t->phase == PHASE_RESOLVE && !t->client) /* A larger value travels in pieces. */
+        return t->size_bytes < PART_BYTES_MIN          ? PART_BYTES_MIN
+               : t->size_bytes < REPLI_SMALL_BYTES_MAX ? t->size_bytes
+                                                       : REPLI_SMALL_BYTES_MAX;
+    return MESSAGE_BYTES + (t->phase == PHASE_CONFIRM ? 0 : part->value.len);
+}
+
 /* Returns what the part's request in the current phase counts for in OPEN_BYTES_MAX. */
 static size_t get_request_size(const struct repli_txn *t, const struct repli_part *part)
 {
-    const size_t len = t->phase == PHASE_PREPARE  ? part->read_spec.len + part->footprint.len
-                       : t->phase == PHASE_ACCEPT ? part->value.len
-                                                  : 0;
+    const size_t len = estimate_transfer(t, part);
     return len > PART_BYTES_MIN ? len : PART_BYTES_MIN;
-}
-
-/* Returns the bytes of the value that the part's request or its response is expected to carry. */
-static size_t get_value_size(const struct repli_txn *t, const struct repli_part *part)
-{
-    if (t->phase == PHASE_PREPARE || t->phase == PHASE_CONFIRM)
-        return 0;
-    return t->phase == PHASE_RESOLVE ? PART_BYTES_MIN : part->value.len;
 }
 
 /* Returns the next part that needs a request and may have it now, or NULL. */
@@ -650,16 +688,16 @@ static struct repli_part *take_next_part(struct repli_txn *t)
     if (t->next_part == t->part_count || t->open_bytes >= OPEN_BYTES_MAX)
         return NULL;
 
-    /* Many small values must follow the pace of the link just as the pieces of a large one do. */
-    if (t->value_bytes >= t->pace.bytes) {
-        if (!repli_timer_is_armed(&t->heartbeat))
-            repli_timer_arm_after(t->repl, &t->heartbeat, 0);
+    /* Many small values must follow the pace of the link just as the pieces of a large one do. A
+     * sliding window would let later requests overtake an early one until it times out. */
+    if (t->burst_bytes >= t->pace.bytes) {
+        repli_round_start_heartbeats(t->repl, &t->parts->round);
         return NULL;
     }
 
     part = &t->parts[t->next_part++];
     t->open_bytes += get_request_size(t, part);
-    part->value_bytes = t->value_bytes += get_value_size(t, part);
+    t->burst_bytes += estimate_transfer(t, part);
     return part;
 }
 
@@ -684,6 +722,7 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
     }
 
     /* The next PREPARE abandons the earlier ballot, but it may be long in coming. */
+    const bool is_large = repli_timer_is_armed(&t->heartbeat);
     if (t->priority != REPLI_PRIORITY_ORDINARY)
         repli_txn_release(t, false);
 
@@ -693,13 +732,15 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
     const bool is_preempted = repli_round_count_votes(r, REPLI_VOTE_REFUSED) > 0 && !must_yield &&
                               !r->outdated && t->effect == REPLI_EFFECT_NONE;
 
-    /* So would the resolvers on several nodes, if a round trip outlasts that delay. They have no
-     * client and all do the same work, so their delay grows with the time that they have spent. */
-    const uint64_t backoff_ns = t->client ? 0 : (repli_now(repl) - t->started_ns) / 2;
-    const uint64_t delay_ns =
-        REPLI_TXN_RETRY_NS +
-        (must_yield ? repli_paxos_get_allowance_ns(t->total) / 16 + backoff_ns : 0);
+    /* The resolvers on several nodes all do the same work, so a loser ends. The acceptors start
+     * another unless the winner keeps its leases. */
+    if (!t->client && !r->outdated && (must_yield || is_large)) {
+        repli_txn_end(t, BASE_OK);
+        return;
+    }
 
+    const uint64_t delay_ns =
+        REPLI_TXN_RETRY_NS + (must_yield ? repli_paxos_get_allowance_ns(t->total) / 16 : 0);
     repli_txn_retry(t,
                     is_preempted ? 0 : delay_ns + base_random_u64(repl->ports.random) % delay_ns);
 }
@@ -780,10 +821,17 @@ static void repeat_request(struct repli_txn *t, struct repli_part *part)
 static void note_progress(struct repli_txn *t, const struct repli_part *part)
 {
     const uint64_t now_ns = repli_now(t->repl);
-    repli_pace_observe(t->repl, &t->pace, part->value_bytes, now_ns - part->sent_ns,
-                       REPLI_SAMPLE_WINDOW);
-    if (part->value_bytes && repli_timer_is_armed(&t->heartbeat) &&
-        t->phase_count <= SLOW_PHASES_MAX && t->deadline_ns < now_ns + t->timeout_ns)
+    if (now_ns - part->sent_ns < t->pace.fastest_ns)
+        t->pace.fastest_ns = now_ns - part->sent_ns;
+    if (t->open_bytes == 0) {
+        repli_pace_observe(t->repl, &t->pace, t->burst_bytes, now_ns - t->burst_ns,
+                           REPLI_SAMPLE_BURST);
+        t->burst_bytes = 0;
+        t->burst_ns = now_ns;
+    }
+
+    if (repli_timer_is_armed(&t->heartbeat) && t->phase_count <= SLOW_PHASES_MAX &&
+        t->deadline_ns < now_ns + t->timeout_ns)
         t->deadline_ns = now_ns + t->timeout_ns;
 }
 
@@ -819,7 +867,6 @@ static void on_response(struct repl *repl, struct repli_round *r)
         part->state = PART_AGREED;
         part->agreed_ns = repli_now(repl);
         t->open_bytes -= get_request_size(t, part);
-        t->value_bytes -= get_value_size(t, part);
         note_progress(t, part);
     } else if (may_retry_in_place(t, part)) {
         repeat_request(t, part);
@@ -842,7 +889,8 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
 {
     struct repl *repl = t->repl;
     repli_txn_set_phase(t, phase);
-    t->next_part = t->open_bytes = t->value_bytes = 0;
+    t->next_part = t->open_bytes = t->burst_bytes = 0;
+    t->burst_ns = repli_now(repl);
     t->pace.bytes = REPLI_SMALL_BYTES_MAX;
     t->phase_count++;
     t->repeated = t->failed = NULL;

@@ -62,7 +62,6 @@ struct repli_part {
      * summarize the timestamps of the data that it would overwrite. Empty if unknown. */
     struct base_slice footprint;
     uint64_t sent_ns, agreed_ns; /* when the last request was sent, and when a majority agreed */
-    size_t value_bytes;          /* repli_txn.value_bytes just after that request */
     uint64_t proposed_ballot;    /* of the client's ACCEPT */
     struct repli_part *next_repeated; /* in repli_txn.repeated */
     unsigned repetitions;             /* of its request in the current phase */
@@ -84,22 +83,26 @@ struct repli_txn {
     struct repli_part *parts;
     struct model_transaction_partition *partitions;
     size_t part_count, total;
-    /* The size of a client's writes, as the number of partitions that would take as long. */
-    size_t size_units;
+    /* The size of a client's writes in bytes, and as the partitions that would take as long. A
+     * resolver has the bytes of the largest part that this node holds. */
+    size_t size_bytes, size_units;
     bool has_all;  /* `parts` has all partitions, except those of dropped tables */
     bool is_local; /* majorities are those of LOCAL_SERIAL */
     int level;     /* the consistency level for invariant 6 of transaction.c */
 
     /* The current phase. Requests are sent to the parts in order. */
     enum repli_txn_phase phase;
-    uint64_t ballot;   /* of the first PREPARE in each partition */
+    uint64_t ballot;   /* of the next PREPARE in a partition that has had none */
     uint64_t lease_ns; /* the lease that its PREPAREs request, before repli_paxos_scale() */
     enum repli_priority priority;
     bool retries_in_place; /* a rejected PREPARE is repeated in its partition alone */
     int64_t since_us;      /* for the summaries; it precedes the time of the commit */
     size_t next_part;      /* the index of the first part that has not been considered */
     size_t open_bytes;     /* of the requests that were sent and have no majority yet */
-    size_t value_bytes;    /* of the values that those carry; `pace` limits them */
+    /* The requests travel in bursts, each after the last has its majorities. These are the bytes of
+     * the current burst, which `pace` limits, and the monotonic time of its start. */
+    size_t burst_bytes;
+    uint64_t burst_ns;
     struct repli_pace pace;
     struct repli_part *repeated; /* the open parts that need another request */
     struct repli_part *failed;   /* a part that cannot get a majority, or NULL */

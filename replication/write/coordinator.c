@@ -713,6 +713,7 @@ static void unit_send(struct repl *repl, struct repli_write_unit *unit)
 
     repli_fanout_init(&fanout, choose_verb(unit->op), unit->message,
                       get_replica_timeout_ns(repl, unit->op));
+    fanout.is_accepted = unit->op->is_committed && unit->op->write && unit->op->write->is_accepted;
     fanout.is_background = unit->op->deliver_or_hint || repli_is_local_level(unit->op->consistency);
     for (uint16_t i = 0; i < unit->slot_count; i++) {
         struct repli_slot *slot = &unit->slots[i];

@@ -19,6 +19,7 @@
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "net/internode/internode_private.h"
+#include "replication/core/delta.h"
 #include "replication/core/pieces.h"
 #include "ring/members.h"
 #include "tests/fuzz/checksum_off.h"
@@ -361,6 +362,7 @@ static void short_grace_ring(const char *folder)
                                  .token_count = 2};
     for (int n = 0; n < 2; n++) {
         ck_ok(ring_state_apply(state, &change, state->epoch + 1, NULL, &next, &err), err);
+        ck_assert_int_eq(ring_history_extend(state, BASE_SLICE_LIT("entry"), true, next), BASE_OK);
         ring_state_release(state);
         state = next;
         change = (struct ring_change){.kind = RING_CHANGE_SHORT_GRACE_REPAIRED,
@@ -405,6 +407,18 @@ static void slow_link_messages(const char *folder)
     ck_assert_int_eq(base_buf_end(&body), BASE_OK);
     save(folder, "messages/paxos_heartbeat", base_slice((uint8_t[]){REPL_VERB_PAXOS_DONE, 1}, 2),
          base_buf_view(&body));
+
+    /* A FORWARD_DELTA of a WRITE that names accepted mutations, and lists no other member. */
+    struct base_buf mutation;
+    struct rng rng = rng_seeded(1);
+    base_buf_init(&mutation, 1 << 20);
+    lib_mutation_random(&rng, &mutation);
+    base_buf_reset(&body);
+    ck_assert_int_eq(repli_delta_encode_accepted(base_buf_view(&mutation), &body), BASE_OK);
+    save(folder, "messages/write_of_accepted",
+         base_slice((uint8_t[]){REPL_VERB_FORWARD_DELTA, 0, REPL_VERB_WRITE, 0}, 4),
+         base_buf_view(&body));
+    base_buf_fini(&mutation);
     base_buf_fini(&body);
 }
 

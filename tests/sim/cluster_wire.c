@@ -41,6 +41,7 @@ struct post {
 };
 
 struct cw_lane {
+    struct cluster_event flush;
     size_t from, to;
     struct queue waiting;
     size_t waiting_bytes;
@@ -197,6 +198,11 @@ static void flush_lane(struct cluster_world *w, struct cw_lane *lane)
         start_post(w, lane);
 }
 
+static void on_flush(struct cluster_world *w, struct cluster_event *event)
+{
+    flush_lane(w, BASE_CONTAINER(event, struct cw_lane, flush));
+}
+
 static void end_post(struct cluster_world *w, struct cluster_event *event)
 {
     struct post *post = BASE_CONTAINER(event, struct post, end);
@@ -224,7 +230,8 @@ bool cw_send(struct cluster_world *w, size_t from, size_t to, enum repl_lane num
     lane->to = to;
     lane->waiting_bytes += get_size(request);
     push(&lane->waiting, request);
-    flush_lane(w, lane);
+    if (!cluster_is_posted(&lane->flush))
+        cluster_post(w, &lane->flush, NULL, 0, on_flush);
     return true;
 }
 
@@ -255,6 +262,7 @@ void cw_disconnect(struct cluster_node *node)
         struct cw_lane *lane = &w->wires->lanes[i];
         if (lane->from != node->index && lane->to != node->index)
             continue;
+        cluster_cancel(w, &lane->flush);
         while (lane->waiting.first)
             cluster_on_abandoned(w, dequeue(lane));
         while (!LIST_EMPTY(&lane->posts))

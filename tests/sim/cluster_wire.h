@@ -3,7 +3,8 @@
  *  1. A node has one queue for each lane of each peer. A full queue refuses further requests, and a
  *     request that expires in it is never sent.
  *  2. A lane has at most eight POSTs in flight. A POST carries one large request or several small
- *     ones, which arrive together with its last byte.
+ *     ones, which arrive together with its last byte. It starts after the event that has
+ *     queued them.
  *  3. The replies return on the POST's connection, one after another. The POST ends with the last
  *     of them, or at the latest deadline of its requests. Its remaining bytes are then discarded.
  *  4. The connections that have bytes to send share their link equally, as TCP's do. All nodes of

@@ -161,11 +161,14 @@ static void write_small_row(uint64_t max_ns)
 }
 
 static bool is_committed;
+static uint64_t committed_ns;
+static size_t coordinator = NEAR;
 
 static void on_committed(struct repl_transaction *transaction)
 {
     (void)transaction;
     is_committed = true;
+    committed_ns = w.now_ns;
 }
 
 static int decide(struct model_transaction *spec, struct base_err *err)
@@ -179,7 +182,7 @@ static int decide(struct model_transaction *spec, struct base_err *err)
 /* Starts a transaction that commits the mutations of `t`, each for a partition of its own. */
 static const struct repl_transaction *begin_commit(const struct wt_write *t)
 {
-    static struct model_transaction_partition partitions[PARTITIONS];
+    static struct model_transaction_partition partitions[MODEL_TRANSACTION_PARTITIONS_MAX];
     static struct model_transaction spec;
     static struct repl_transaction transaction;
     struct base_reader in = base_reader(base_buf_view(&t->mutations));
@@ -194,7 +197,7 @@ static const struct repl_transaction *begin_commit(const struct wt_write *t)
                                       .decide = decide};
     transaction = (struct repl_transaction){.spec = &spec, .done = on_committed};
     is_committed = false;
-    repl_transaction_start(w.nodes[NEAR].repl, &transaction);
+    repl_transaction_start(w.nodes[coordinator].repl, &transaction);
     return &transaction;
 }
 
@@ -263,23 +266,130 @@ TEST(medium_writes_need_few_round_trips)
     wt_end();
 }
 
-/* No part is large enough for pieces, but together they could fill the link's queue. */
-TEST_LOOP(many_small_parts_leave_room_for_other_requests, 0, 2)
+enum { PART_BYTES = VALUE_BYTES / PARTITIONS };
+
+static const struct repl_transaction *begin_parts(struct wt_write *t, int count, size_t bytes)
+{
+    wt_write_init(t, BASE_CL_QUORUM);
+    for (int k = 0; k < count; k++)
+        wt_add(t, NEAR, k, 1, get_text(bytes), 0);
+    return begin_commit(t);
+}
+
+static uint64_t get_bound_ns(size_t bytes)
+{
+    return 3 * bytes * CLUSTER_S / far_bytes_s + w.options.config.write_timeout_ns;
+}
+
+/* Returns the most recovery rounds that one member is running. */
+static size_t count_recoveries(void)
+{
+    size_t most = 0;
+    for (size_t n = 0; n < w.options.nodes; n++)
+        if (w.nodes[n].repl->paxos->proposal_count > most)
+            most = w.nodes[n].repl->paxos->proposal_count;
+    return most;
+}
+
+/* No part is large enough for pieces, but together they could fill the link's queue. So could
+ * their PREPAREs, their heartbeats, or a second copy for the write. */
+TEST_LOOP(many_small_parts_leave_room_for_other_requests, 0, 16)
+{
+    const int count = _i & 1 ? 4 * PARTITIONS : PARTITIONS;
+    struct wt_write t;
+    trip_ns = (_i & 2 ? 300 : 30) * CLUSTER_MS;
+    far_bytes_s = _i & 4 ? 10 * LINK_BYTES_S : LINK_BYTES_S;
+    start_cluster(_i & 8 ? 3 : 1);
+
+    const size_t bytes = (size_t)count * PART_BYTES;
+    const uint64_t began_ns = w.now_ns, before_bytes = cw_get_sent_bytes(&w);
+    const struct repl_transaction *transaction = begin_parts(&t, count, PART_BYTES);
+    while (!is_committed) {
+        write_small_row(CLUSTER_S);
+        ck_assert_uint_eq(count_recoveries(), 0);
+    }
+    ck_assert_msg(transaction->outcome.rc == BASE_OK, "%s", transaction->outcome.err.text);
+    ck_assert_uint_lt(committed_ns - began_ns, get_bound_ns(bytes));
+    if (w.node_count == 2)
+        ck_assert_uint_lt(cw_get_sent_bytes(&w) - before_bytes, 3 * bytes / 2);
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* The replica cannot restore the write from its accepted values, and must get the plain one. */
+TEST(write_reaches_a_replica_that_lacks_the_parts)
 {
     struct wt_write t;
-    trip_ns = (_i ? 300 : 30) * CLUSTER_MS;
-    far_bytes_s = _i ? 10 * LINK_BYTES_S : LINK_BYTES_S;
-    start_cluster(1);
-    wt_write_init(&t, BASE_CL_QUORUM);
-    for (int k = 0; k < PARTITIONS; k++)
-        wt_add(&t, NEAR, k, 1, get_text(VALUE_BYTES / PARTITIONS), 0);
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .tune = tune});
+    wt_start_all();
+    wt_isolate(2, true);
+    begin_parts(&t, PARTITIONS, PART_BYTES);
 
+    const struct repli_txn *txn = LIST_FIRST(&w.nodes[NEAR].repl->paxos->transactions);
+    while (txn->phase != PHASE_ACCEPT || txn->next_part < PARTITIONS / 2)
+        cluster_step(&w);
+    cluster_run(&w, w.options.delay_max_ns);
+    wt_isolate(2, false);
+
+    cluster_run(&w, CLUSTER_S);
+    for (int k = 0; k < PARTITIONS; k++)
+        ck_assert_int_eq(wt_get(2, k, 1)[0], 'v');
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* Starts two data centres that are 300 ms apart, and a client in the first. */
+static void start_cluster_with_client(unsigned rf)
+{
+    trip_ns = 300 * CLUSTER_MS;
+    wt_init(&(struct wt_options){
+        .nodes = 2 * rf, .coordinator_only_count = 1, .dcs = 2, .rf = rf, .tune = tune});
+    wt_start_all();
+    coordinator = 2 * rf;
+    ck_assert_int_eq(wt_put(coordinator, -2, 1, "small", BASE_CL_QUORUM), BASE_OK);
+}
+
+/* Returns whether a member has a value or a lease that would hold up another writer. */
+static bool is_any_partition_held(void)
+{
+    for (size_t n = 0; n < w.options.nodes; n++)
+        BASE_HASH_FOREACH (const struct repli_instance, i, &w.nodes[n].repl->paxos->instances,
+                           by_key)
+            if (i->accepted || i->lease_until_ns > repli_now(w.nodes[n].repl))
+                return true;
+    return false;
+}
+
+TEST(client_that_dies_before_it_proposes_holds_its_partition_briefly)
+{
+    struct wt_write t;
+    start_cluster_with_client(1);
+    begin_parts(&t, 1, 3 * VALUE_BYTES);
+    cluster_run(&w, 2 * trip_ns / 3);
+    ck_assert(is_any_partition_held());
+
+    cluster_node_kill(&w.nodes[coordinator], false);
+    cluster_run(&w, w.options.config.write_timeout_ns);
+    ck_assert(!is_any_partition_held());
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* Each member finds many parts that are overdue, and all members find them at the same time. */
+TEST_LOOP(parts_of_a_dead_client_are_resolved_together, 0, 2)
+{
+    struct wt_write t;
+    start_cluster_with_client(_i ? 3 : 1);
     const uint64_t began_ns = w.now_ns;
-    const struct repl_transaction *transaction = begin_commit(&t);
-    while (!is_committed)
+    begin_parts(&t, PARTITIONS, PART_BYTES);
+    cluster_run(&w, 2 * CLUSTER_S);
+
+    cluster_node_kill(&w.nodes[coordinator], false);
+    while (is_any_partition_held()) {
         write_small_row(CLUSTER_S);
-    ck_assert_msg(transaction->outcome.rc == BASE_OK, "%s", transaction->outcome.err.text);
-    ck_assert_uint_lt(w.now_ns - began_ns, 3 * TRANSFER_NS + w.options.config.write_timeout_ns);
+        ck_assert_uint_le(count_recoveries(), 1);
+        ck_assert_uint_lt(w.now_ns - began_ns, get_bound_ns(VALUE_BYTES));
+    }
     wt_write_fini(&t);
     wt_end();
 }
