@@ -674,6 +674,9 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     else
         repli_standing_interrupt(repl, i, REPLI_BY_ACCEPT);
 
+    /* The ACCEPT may have been in flight since before a promise that this node has forgotten. */
+    request->promise.is_partial = !is_standing && repli_rollback_is_suspected(repl);
+
     request->store_op.rc = rc;
     request->store_op.accepted_epoch = request->epoch;
     request->accepted_ns = repli_now(repl);

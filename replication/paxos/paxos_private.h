@@ -320,8 +320,8 @@ enum {
 struct repli_promise {
     bool agreed;    /* the acceptor has promised or accepted the ballot */
     bool rows_only; /* no promise, because another proposer has the lease; nothing is undecided */
-    /* The acceptor has lost state and may have forgotten an accepted value. Its promise counts only
-     * if all replicas promise. */
+    /* The acceptor has lost state and may have forgotten an accepted value or a promise. Its vote
+     * counts only if all replicas agree. */
     bool is_partial;
     bool is_leased;    /* the acceptor has granted the lease of a standing ballot */
     uint64_t ballot;   /* if not agreed, the highest promised ballot */

@@ -14,13 +14,14 @@
  * BALLOTS rounds collect promises, and the first WRITERS of them also propose, except for SILENT.
  * The first CHAIN ballots are a leader's standing ballot. The ballot EMPTY proposes a value without
  * rows. READ adds a majority read, PARTS a slow one beside repairs, and CUTS is the number of power
- * cuts.
+ * cuts. With ROLLBACK, one acceptor forgets its promises and its value while rounds are running.
  *
  *   holds: -DBALLOTS=3 -DWRITERS=2
  *   holds: -DREAD
  *   holds: -DREAD -DCHAIN=2
  *   holds: -DPARTS -DBALLOTS=1
  *   holds: -DCUTS=1 -DWRITERS=1
+ *   holds: -DROLLBACK
  *   large: -DBALLOTS=3
  *   large: -DBALLOTS=3 -DEMPTY=2
  *   large: -DBALLOTS=3 -DCHAIN=2 -DREAD
@@ -35,6 +36,7 @@
  *   fails: -DNO_CONFIRMATION -DBALLOTS=3 -DSILENT=1
  *   fails: -DNO_DONE_RECORD -DBALLOTS=3
  *   fails: -DNO_REPAIR_OVERLAP -DPARTS -DBALLOTS=1
+ *   fails: -DNO_PARTIAL_ACCEPTANCE -DROLLBACK
  *
  * It had these:
  *
@@ -72,6 +74,11 @@ typedef Store {
 Store store[3];
 byte promised[3];
 bool written[3];
+
+/* The votes of a rolled-back acceptor are partial. They count only if all three replicas vote, and
+ * the other two are then a majority without them (count_set_votes()). */
+byte rolled_back; /* 1 + that acceptor, or 0 */
+#define IS_PARTIAL(a) (rolled_back == (a) + 1)
 
 #ifdef CUTS
 Store disk[3]; /* the synced prefix of the commit log */
@@ -185,7 +192,8 @@ inline promise(knows_done) {
 #endif
 
     if
-    :: R.voter -> majority_promised()
+    :: IS_PARTIAL(a)
+    :: !IS_PARTIAL(a) && R.voter -> majority_promised()
     :: else ->
         R.voter = a + 1;
         R.found = store[a].accepted; R.done = store[a].done; R.rows = store[a].rows;
@@ -212,6 +220,12 @@ inline choose() {
     }
 }
 
+#ifdef NO_PARTIAL_ACCEPTANCE
+#define COUNTS (R.phase == ACCEPTING)
+#else
+#define COUNTS (R.phase == ACCEPTING && !IS_PARTIAL(a))
+#endif
+
 /* handle_accept() and repli_instance_accept() */
 inline accept_value(peer) {
 #ifndef NO_CATCH_UP_BEFORE_REPLACING
@@ -229,8 +243,8 @@ inline accept_value(peer) {
 #endif
 
     if
-    :: R.phase == ACCEPTING && !R.voter -> R.voter = a + 1
-    :: R.phase == ACCEPTING && R.voter && R.voter != a + 1 -> choose()
+    :: COUNTS && !R.voter -> R.voter = a + 1
+    :: COUNTS && R.voter && R.voter != a + 1 -> choose()
     :: else
     fi
 }
@@ -299,6 +313,12 @@ active [3 * BALLOTS] proctype deliver() {
             basis[b] = basis[b - 1] | BIT(b - 1);
             R.value = BIT(b) | (rounds[b - 1].value & ~(BIT(store[a].done + 1) - 1));
             R.phase = ACCEPTING
+        }
+#endif
+#ifdef ROLLBACK
+    :: d_step {
+            b == 1 && !rolled_back -> rolled_back = a + 1;
+            promised[a] = 0; store[a].accepted = 0; store[a].done = 0; written[a] = false
         }
 #endif
 #ifdef CUTS
