@@ -20,6 +20,7 @@ done
 for seed in 967 2085; do # auto repair just before the last write, and on a node whose clock is far ahead
     tests/sim/cluster_sim --seed $seed --runs 1 --quiet || exit
 done
+tests/sim/cluster_sim --seed 354 --runs 1 --quiet || exit # a read with a short timeout loses a piece of its reply
 tests/sim/cluster_sim --seed 2252 --runs 1 --quiet || exit # a committed transaction waits for a lost sync
 tests/sim/cluster_sim --seed 5657 --runs 1 --quiet || exit # a stop fails to sync its END record
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet # in 529, several nodes resolve one transaction
