@@ -295,8 +295,8 @@ static void end_with_pieces(struct repl *repl, struct repli_call *call)
 }
 
 /* Starts the timeout again, because a piece of the request or the reply has arrived. A call that
- * began with only the remainder of a timeout gets a whole one. That of the link follows the timeouts
- * of writes, so a read must not get more than its own. */
+ * began with only the remainder of a timeout gets a whole one. That of the link follows the
+ * timeouts of writes, so a read must not get more than its own. */
 static void note_progress(struct repl *repl, struct repli_call *call)
 {
     uint64_t least_ns = repli_link_get_timeout_ns(repl, call->to);
