@@ -22,6 +22,7 @@ EXTRA_DIST += \
 	bench/bulk_workloads \
 	bench/delayed_servers.py \
 	bench/network_workloads \
+	bench/overload_workloads \
 	bench/new_process \
 	bench/ordinary_tables \
 	bench/push \

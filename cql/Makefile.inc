@@ -97,6 +97,7 @@ libcql_la_SOURCES = \
 	cql/parse/keyword.c \
 	cql/parse/parse.c \
 	cql/parse/parse.h \
+	cql/parse/summary.c \
 	cql/parse/tree.c \
 	cql/restrictions/eval.c \
 	cql/restrictions/indexes.c \

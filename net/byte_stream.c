@@ -11,6 +11,7 @@
 
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -304,6 +305,12 @@ static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti
         stream->handshaking = false;
         stream->ready(stream, NET_READABLE); /* the caller reads end of stream */
     }
+}
+
+size_t net_stream_count_arrived(const struct net_stream *stream)
+{
+    int count = 0;
+    return ioctl(stream->watch.fd, FIONREAD, &count) == 0 && count > 0 ? (size_t)count : 0;
 }
 
 ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)

@@ -65,6 +65,8 @@ BASE_MUST int net_stream_probe(const struct net_stream_server_config *config, st
 /* Reads without blocking. Returns the number of bytes read, 0 if none are available, or
  * NET_STREAM_END if the peer closed the connection or it failed. */
 ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size);
+/* Returns the number of bytes that wait in the socket, including the overhead of TLS. */
+size_t net_stream_count_arrived(const struct net_stream *stream);
 /* Writes without blocking. Returns the number of bytes written, 0 if the write would block (wait
  * for NET_WRITABLE), or NET_STREAM_END if the connection failed. The next write must start with the
  * bytes that were not written. */

@@ -23,6 +23,8 @@ libnode_la_SOURCES = \
 	node/backend/remote_txn.h \
 	node/backend/segments.c \
 	node/backend/segments.h \
+	node/backend/ticket.c \
+	node/backend/ticket.h \
 	node/backend/state.h \
 	node/backend/store_views.c \
 	node/buffer/buffer.c \

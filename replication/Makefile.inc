@@ -30,6 +30,8 @@ libreplication_la_SOURCES = \
 	replication/core/pieces.c \
 	replication/core/pieces.h \
 	replication/core/ports.h \
+	replication/core/overload.c \
+	replication/core/overload.h \
 	replication/core/reservations.c \
 	replication/core/reservations.h \
 	replication/core/rpc.c \

@@ -15,11 +15,15 @@
 #include "replication/gossip/rollback.h"
 #include "replication/leader/leader.h"
 #include "replication/lwt/lwt.h"
+#include "replication/metadata/client_reports.h"
 #include "replication/metadata/metadata.h"
 #include "replication/paxos/paxos.h"
 #include "replication/read/read.h"
 #include "replication/repair/repair.h"
 #include "replication/replication.h"
+
+#include "base/checksum.h"
+#include "model/page/command.h"
 #include "replication/streaming/streaming.h"
 #include "replication/view/view.h"
 #include "replication/write/write.h"
@@ -187,6 +191,54 @@ static void dispatch(struct repl *repl, struct repl_inbound *in)
     repli_refuse(repl, in, BASE_E_VERSION, text);
 }
 
+/* Overload control of the reads of coordinator-only nodes. A member has already admitted the work
+ * that it sends, and no write is refused here, because another replica may apply it. */
+
+static struct repl_inbound *inbound_of(const struct repl_ticket *ticket)
+{
+    return BASE_CONTAINER((uintptr_t)ticket, struct repl_inbound, ticket);
+}
+
+static void start_client_read(struct repl_ticket *ticket)
+{
+    dispatch(inbound_of(ticket)->repl, inbound_of(ticket));
+}
+
+static void refuse_client_read(struct repl_ticket *ticket)
+{
+    repli_refuse(inbound_of(ticket)->repl, inbound_of(ticket), BASE_E_OVERLOADED, REPL_SHED_TEXT);
+}
+
+static void describe_client_read(const struct repl_ticket *ticket, struct repl_shed *out)
+{
+    const struct repl_inbound *in = inbound_of(ticket);
+    const struct repl_client *client;
+    struct base_uuid table_id;
+
+    /* A client reports its name to only one member. */
+    for (size_t at = 0; (client = repl_next_client(in->repl, &at));)
+        if (base_uuid_equal(client->id, in->message.sender))
+            break;
+    snprintf(out->client, sizeof out->client, "%.63s", client ? client->process : "http://");
+
+    if (model_command_classify(in->message.body, &table_id))
+        repl_shed_set_table(in->repl, table_id, out);
+}
+
+static void submit_client_read(struct repl *repl, struct repl_inbound *in)
+{
+    static const struct repl_ticket_ops ops = {start_client_read, refuse_client_read,
+                                               describe_client_read};
+    struct base_uuid table_id;
+
+    in->repl = repl;
+    in->ticket = (struct repl_ticket){
+        .ops = &ops,
+        .class = model_command_classify(in->message.body, &table_id),
+        .client = base_checksum(&in->message.sender, sizeof(struct base_uuid))};
+    repl_ticket_submit(repl, &in->ticket);
+}
+
 /* Returns whether a peer's request must be deferred. There are four cases:
  *  1. The sender is at a later metadata epoch, and the verb needs that epoch (`verbs`).
  *  2. A LIVENESS reply grants the sender a schema lease, which lets it rely on this node's schema
@@ -295,6 +347,9 @@ void repl_on_request(struct repl *repl, struct repl_inbound *in)
         repl->deferred_tail = &in->next;
         arm_deferred_timer(repl);
         note_epoch(repl, in->message.sender, in->message.epoch);
+    } else if (in->message.verb == REPL_VERB_READ &&
+               ring_member_find(repl->ring, in->message.sender) < 0) {
+        submit_client_read(repl, in);
     } else {
         dispatch(repl, in);
     }
@@ -373,6 +428,7 @@ static const struct repli_subsystem deferred_subsystem = {.on_epoch = process_de
  * started, and their callbacks need their state. Likewise, closing Paxos resumes the requests for
  * change logs that wait for it, and closing the sync barriers completes those of all others. */
 static const struct repli_subsystem *const subsystems[] = {
+    &repli_overload_subsystem,
     &repli_table_latencies_subsystem,
     &repli_client_reports_subsystem,
     &repli_divergence_subsystem,

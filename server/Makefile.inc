@@ -29,6 +29,7 @@ libserver_la_SOURCES = \
 	server/native/prepared.c \
 	server/native/push.c \
 	server/native/receipts.c \
+	server/native/queue.c \
 	server/native/receive.c \
 	server/native/relay.c \
 	server/native/request.c \

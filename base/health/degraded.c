@@ -137,6 +137,10 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
         {"hints_stalled", BASE_OK, "a reachable node does not accept the hints of a table",
          "Remove the cause that `ringlet status` names on this node; delivery then resumes by "
          "itself. If hints have been dropped meanwhile, run `ringlet repair`."},
+    [BASE_DEGRADED_SHEDDING_LOAD] =
+        {"shedding_load", BASE_OK, "requests that could not start in time were refused",
+         "Reduce the load of the clients that `ringlet status` names on this node, or add nodes. "
+         "The state ends 30 seconds after the last refusal."},
 };
 
 void base_degraded_add(struct base_degraded *report, enum base_degraded_state state,

@@ -81,6 +81,8 @@ enum base_degraded_state {
     BASE_DEGRADED_PARTITION_STALLED,
     /* The hints of a table make no progress, although their target is reachable. */
     BASE_DEGRADED_HINTS_STALLED,
+    /* The node has recently refused requests that it could not start in time. */
+    BASE_DEGRADED_SHEDDING_LOAD,
     BASE_DEGRADED_COUNT
 };
 

@@ -36,4 +36,12 @@ struct cql_context {
     bool compares_only;
 };
 
+/* What the first tokens of a statement reveal. The statement need not be valid. */
+struct cql_summary {
+    /* Equal for statements that differ only in their values, and usually different for those of
+     * another kind or table. It is 0 unless the statement reads or writes rows. */
+    uint64_t hash;
+    struct base_slice keyspace, table; /* as they are written in the text; either may be empty */
+};
+
 #endif

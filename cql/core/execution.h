@@ -107,6 +107,8 @@ struct cql_read {
      * `must_restart` in place of the first row. The caller then closes this read and those that it
      * has opened since, and opens them again with `is_large` in place of `may_restart`. */
     bool may_restart, must_restart, is_large;
+    /* Set if the caller waits for no earlier read, and so consumes this one as soon as it can. */
+    bool is_awaited;
     /* Called after PENDING when read_next should be called again. That call may also return
      * PENDING. */
     void (*ready)(struct cql_read *read);

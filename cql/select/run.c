@@ -126,6 +126,7 @@ static void open_step(struct cqli_select_run *run, size_t step)
     slot->read.may_restart = !run->has_restarted;
     slot->read.must_restart = false;
     slot->read.is_large = run->has_restarted;
+    slot->read.is_awaited = step == run->step;
     slot->read.ready = ready;
     slot->read.rc = BASE_OK;
     slot->read.ctx = slot;

@@ -52,6 +52,8 @@ struct admini_snapshot {
     enum repl_stage stage; /* this node's lifecycle state, such as starting, joining or drained */
     char stage_text[256];  /* explains `stage` to the operator */
     struct base_degraded degraded; /* this node's degraded states */
+    struct repl_shed *shed;        /* its recent refusals for overload */
+    size_t shed_count;
     bool hints_enabled, hints_paused;
     struct repl_stats stats;
     struct net_internode_stats internode;

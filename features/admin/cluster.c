@@ -87,7 +87,8 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     struct snapshot_task *snapshot_task = ctx;
     struct admini_snapshot *snapshot = snapshot_task->snapshot;
     struct ring_state *ring = repl_ring(repl);
-    if (!allocate_members(snapshot, ring->member_count))
+    snapshot->shed = calloc(REPL_SHED_MAX, sizeof *snapshot->shed);
+    if (!snapshot->shed || !allocate_members(snapshot, ring->member_count))
         return;
 
     snapshot->ring = ring_state_acquire(ring);
@@ -101,6 +102,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     snapshot->stage = repl_stage(repl);
     snprintf(snapshot->stage_text, sizeof snapshot->stage_text, "%s", repl_stage_text(repl));
     repl_get_degraded(repl, &snapshot->degraded);
+    snapshot->shed_count = repl_list_shed(repl, snapshot->shed);
     snapshot->hints_enabled = repl_hints_enabled(repl);
     snapshot->hints_paused = repl_hints_paused(repl);
 
@@ -215,6 +217,7 @@ int admini_snapshot_open(struct node *node, struct admini_snapshot *snapshot, st
 void admini_snapshot_close(struct admini_snapshot *snapshot)
 {
     ring_state_release(snapshot->ring);
+    free(snapshot->shed);
     free(snapshot->members);
     free(snapshot->ring_to_sorted);
 }

@@ -87,6 +87,7 @@ static void put_counters(struct admini_metrics *m, const struct repl_stats *s)
     }
 
     put_count(m, "ringlet_requests_overloaded_total", s->overloaded);
+    put_count(m, "ringlet_requests_shed_total", s->requests_shed);
     put_count(m, "ringlet_requests_in_flight", s->requests_in_flight);
     put_count(m, "ringlet_requests_in_flight_bytes", s->requests_in_flight_bytes);
     put_count(m, "ringlet_read_memory_reserved_bytes", s->read_reserved_bytes);
@@ -258,20 +259,19 @@ static void put_lags(struct admini_metrics *m, const struct admini_snapshot *vie
         }
 }
 
-static void put_stall(struct admini_metrics *m, const struct base_stall *stall)
+/* Emits a sample with up to four labels. `pairs` has each name and its value, and then NULL. */
+static void put_labelled(struct admini_metrics *m, const char *name, const char *const *pairs,
+                         double value)
 {
-    const char *const names[] = {"state", "keyspace", "table", "reason"};
-    const char *const values[] = {base_degraded_states[stall->state].name, stall->keyspace,
-                                  stall->table, stall->reason};
-    char labels[BASE_COUNT(names) * LABEL_LEN_MAX];
+    char labels[4 * LABEL_LEN_MAX];
     size_t at = 0;
-    for (size_t i = 0; i < BASE_COUNT(names); i++) {
-        at += admini_metric_format_label(labels + at, LABEL_LEN_MAX, names[i],
-                                         base_slice_str(values[i]));
-        labels[at++] = ',';
+
+    for (; *pairs; pairs += 2) {
+        at += admini_metric_format_label(labels + at, LABEL_LEN_MAX, pairs[0],
+                                         base_slice_str(pairs[1]));
+        labels[at++] = pairs[2] ? ',' : 0;
     }
-    labels[at - 1] = 0;
-    admini_metric_emit(m, "ringlet_table_stalled", labels, 1);
+    admini_metric_emit(m, name, labels, value);
 }
 
 static void put_degraded(struct admini_metrics *m, const struct admini_snapshot *view)
@@ -282,8 +282,20 @@ static void put_degraded(struct admini_metrics *m, const struct admini_snapshot 
         admini_metric_emit(m, "ringlet_degraded", labels,
                            base_degraded_has(view->degraded.states, state));
     }
-    for (size_t i = 0; i < view->degraded.stall_count; i++)
-        put_stall(m, &view->degraded.stalls[i]);
+
+    for (const struct base_stall *stall = view->degraded.stalls;
+         stall < view->degraded.stalls + view->degraded.stall_count; stall++)
+        put_labelled(m, "ringlet_table_stalled",
+                     (const char *[]){"state", base_degraded_states[stall->state].name, "keyspace",
+                                      stall->keyspace, "table", stall->table, "reason",
+                                      stall->reason, NULL},
+                     1);
+    for (size_t i = 0; i < view->shed_count; i++)
+        put_labelled(
+            m, "ringlet_shed_requests",
+            (const char *[]){"client", view->shed[i].client, "table", view->shed[i].table, NULL},
+            (double)view->shed[i].count);
+
     admini_metric_emit(m, "ringlet_ready", "",
                        view->stage == REPL_MEMBER &&
                            base_degraded_check_ready(&view->degraded, NULL) == BASE_OK);

@@ -30,6 +30,9 @@ struct auth_login {
     char address[80]; /* the client's, numeric and without a port */
     void (*done)(struct auth_login *login);
     void *ctx;
+    /* The caller may set this later, when its client has gone. A login whose hash has not begun
+     * then fails with CLOSED. */
+    bool is_abandoned;
     /* The result: OK, UNAUTHORIZED with Cassandra's text, or the reason why the check could not be
      * made (UNAVAILABLE, TIMEOUT, OVERLOADED, NOMEM, CLOSED). */
     int rc;

@@ -37,6 +37,7 @@ struct authi_hash {
     /* The address of a login, or the role that runs a statement. Clients are served round-robin.
      * The string must be valid until `done`. */
     const char *client;
+    const bool *is_abandoned; /* NULL, or the flag of struct auth_login */
     void (*done)(struct authi_hash *hash);
     /* The result, valid in `done`. */
     int rc;       /* OK, OVERLOADED (the queue is full), CLOSED, NOMEM or INTERNAL */
@@ -47,7 +48,8 @@ struct authi_hash {
     struct net_task task;
     struct node_cluster *cluster;
     struct authi_hash *next;
-    uint64_t round; /* round of the round-robin queue in which the hash runs */
+    uint64_t round;     /* round of the round-robin queue in which the hash runs */
+    uint64_t queued_ns; /* monotonic */
     uint8_t salt[16];
 };
 /* Queues the computation. Call it on the loop's thread. */

@@ -107,7 +107,8 @@ static char *get_remembered_ticket(const struct login_op *op)
 
 /* Returns true if the client's ticket is valid, or else the one that the node remembers, which then
  * replaces it. The node forgets its ticket here, and only a successful login restores it. A
- * sequence of wrong passwords therefore costs one hash each, however early the client gives up. */
+ * sequence of wrong passwords therefore needs one hash for each answer, however early the client
+ * gives up. */
 static bool take_ticket(struct login_op *op)
 {
     char *ticket = op->request->ticket, *remembered = get_remembered_ticket(op);
@@ -219,6 +220,7 @@ static void check_password(struct auth_role_wait *wait)
     memcpy(op->hash.password, op->password, sizeof op->password - 1);
     memcpy(op->hash.stored, op->role.hash, sizeof op->hash.stored);
     op->hash.client = op->request->address;
+    op->hash.is_abandoned = &op->request->is_abandoned;
     op->hash.done = on_password_hashed;
     authi_hash_start(op->node, &op->hash);
 }

@@ -7,7 +7,9 @@
  *     the default cost, 10. A stored hash may have any cost from 4 to COST_MAX, and the response
  *     time can reveal that a role with another cost exists.
  *  3. The queue is sorted by round, and a client has at most one hash in each round. A client's
- *     first hash therefore waits for at most one hash of every other client. */
+ *     first hash therefore waits for at most one hash of every other client.
+ *  4. No hash begins for a client that has gone. While the queue is longer than STANDING_NS, each
+ *     round serves the newest logins first, whose clients will still be waiting for the result. */
 #include <crypt.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,7 +18,8 @@
 #include "node/cluster/service.h"
 
 #define QUEUE_MAX 256
-#define BCRYPT_PREFIX "$2a$" /* as Cassandra's jBCrypt writes it */
+#define STANDING_NS UINT64_C(2000000000) /* drivers wait five seconds for a login */
+#define BCRYPT_PREFIX "$2a$"             /* as Cassandra's jBCrypt writes it */
 /* This cost takes about 4 s. A slower hash would delay all other logins and the node's shutdown. */
 #define COST_MAX 16
 /* A hash with no known password, which is used when there is no valid stored hash. */
@@ -119,19 +122,6 @@ static void cancelled(struct base_job *job)
     BASE_ASSERT(false);
 }
 
-static void post_next_hash(struct authi_state *auth)
-{
-    struct authi_hash *hash = auth->queue;
-    if (!hash || auth->hashing)
-        return;
-    auth->queue = hash->next;
-    auth->queued--;
-    auth->hashing = hash;
-    hash->job = (struct base_job){
-        .step = step, .cancelled = cancelled, .name = "password", .lane = BASE_LANE_AUTH};
-    base_executor_post(hash->cluster->node->executor, &hash->job);
-}
-
 static void notify_rejected(struct net_task *task)
 {
     struct authi_hash *hash = BASE_CONTAINER(task, struct authi_hash, task);
@@ -145,6 +135,70 @@ static void reject_hash(struct authi_hash *hash, int rc)
     explicit_bzero(hash->password, sizeof hash->password);
     hash->task.run = notify_rejected;
     node_cluster_post(hash->cluster, &hash->task);
+}
+
+/* Rejects the queued hashes whose clients have gone, and returns when the oldest of the others was
+ * queued. */
+static uint64_t reject_abandoned(struct authi_state *auth)
+{
+    uint64_t oldest_ns = UINT64_MAX;
+
+    for (struct authi_hash **link = &auth->queue, *hash; (hash = *link);) {
+        if (hash->is_abandoned && *hash->is_abandoned) {
+            *link = hash->next;
+            auth->queued--;
+            reject_hash(hash, BASE_E_CLOSED);
+        } else {
+            oldest_ns = hash->queued_ns < oldest_ns ? hash->queued_ns : oldest_ns;
+            link = &hash->next;
+        }
+    }
+    return oldest_ns;
+}
+
+/* Takes the newest hash of the last client in the first round (invariant 4). That client's hash of
+ * the first round takes its position in the queue. */
+static struct authi_hash *take_newest(struct authi_state *auth)
+{
+    struct authi_hash **link = &auth->queue;
+    while ((*link)->next && (*link)->next->round == auth->queue->round)
+        link = &(*link)->next;
+    struct authi_hash *due = *link, **newest = NULL;
+    *link = due->next;
+
+    for (; *link; link = &(*link)->next)
+        if (strcmp((*link)->client, due->client) == 0 &&
+            (*link)->queued_ns >= (newest ? *newest : due)->queued_ns)
+            newest = link;
+    if (!newest)
+        return due;
+
+    struct authi_hash *hash = *newest;
+    const uint64_t round = due->round;
+    *newest = due;
+    due->next = hash->next;
+    due->round = hash->round;
+    hash->round = round;
+    return hash;
+}
+
+static void post_next_hash(struct authi_state *auth)
+{
+    const uint64_t oldest_ns = reject_abandoned(auth);
+    struct authi_hash *hash = auth->queue;
+    if (!hash || auth->hashing)
+        return;
+
+    if (base_clock_mono(auth->node->clock).ns - oldest_ns > STANDING_NS)
+        hash = take_newest(auth);
+    else
+        auth->queue = hash->next;
+
+    auth->queued--;
+    auth->hashing = hash;
+    hash->job = (struct base_job){
+        .step = step, .cancelled = cancelled, .name = "password", .lane = BASE_LANE_AUTH};
+    base_executor_post(hash->cluster->node->executor, &hash->job);
 }
 
 void authi_hash_cancel_queued(struct authi_state *auth)
@@ -202,8 +256,10 @@ void authi_hash_start(struct node *node, struct authi_hash *hash)
         struct base_random *random = node_get_random(node);
         random->ops->fill(random, hash->salt, sizeof hash->salt);
     }
+
+    hash->queued_ns = base_clock_mono(node->clock).ns;
     enqueue_hash(auth, hash);
+    post_next_hash(auth);
     if (auth->queued > QUEUE_MAX)
         reject_last_hash(auth);
-    post_next_hash(auth);
 }

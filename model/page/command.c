@@ -5,7 +5,9 @@
  * terminated, slices ascend and limits are valid. It does not check the values inside a key. That
  * would need the schema, and is unnecessary because an invalid key matches no row. */
 #include "model/page/command.h"
+
 #include "base/arena.h"
+#include "base/checksum.h"
 #include "model/columnar/vectors.h"
 #include "model/text/analyzer.h"
 #include "model/type/key.h"
@@ -198,6 +200,16 @@ int model_command_encode(const struct model_command *r, struct base_buf *out)
 }
 
 /* Decoding of untrusted input. */
+
+uint64_t model_command_classify(struct base_slice body, struct base_uuid *table_id)
+{
+    struct base_reader in = base_reader(body);
+    uint8_t flags;
+
+    if (!base_get_u8(&in, &flags) || !base_get_uuid(&in, table_id))
+        return 0;
+    return base_checksum(table_id, sizeof *table_id) + (flags & (READ_RANGE | READ_BY_INDEX));
+}
 
 /* Returns whether `ckey` has a valid length and ends with a position byte. */
 static bool is_valid_ckey(struct base_slice ckey)

@@ -79,6 +79,9 @@ BASE_MUST int model_slices_get(struct base_reader *in, struct base_arena *arena,
 #define MODEL_COMMAND_DIGEST 0x01
 /* Appends the encoding of `request` to `out`. */
 BASE_MUST int model_command_encode(const struct model_command *request, struct base_buf *out);
+/* Returns a hash of the table and the kind of an untrusted command: a partition, a token range or
+ * an index. Sets *table_id too. Returns 0 if the command is too short. */
+uint64_t model_command_classify(struct base_slice body, struct base_uuid *table_id);
 /* Decodes and validates a command. The result points into `body` and `arena`. Returns CORRUPT or
  * NOMEM on failure. */
 BASE_MUST int model_command_decode(struct base_slice body, struct base_arena *arena,

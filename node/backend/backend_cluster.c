@@ -23,6 +23,7 @@
 #include "net/net.h"
 #include "node/backend/backends.h"
 #include "node/backend/segments.h"
+#include "node/backend/ticket.h"
 #include "node/checked/chunks.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -193,6 +194,7 @@ int nodei_cluster_wait(struct node *node, const struct node_session *session, st
 struct nodei_write_call {
     struct net_task task;
     struct node_cluster *cluster;
+    struct nodei_ticket ticket;
     struct repl_write write; /* holds a reference to its bytes */
     struct base_buf current; /* the current values, if the condition was false */
     sem_t done;
@@ -212,6 +214,7 @@ void nodei_write_call_free(struct nodei_write_call *call)
 static void write_done(struct repl_write *write)
 {
     struct nodei_write_call *call = BASE_CONTAINER(write, struct nodei_write_call, write);
+    nodei_ticket_end(&call->ticket, true);
     nodei_write_check_dropped(call->cluster->node, write);
     if (write->outcome.rc == BASE_E_CONDITION &&
         base_buf_put_slice(&call->current, write->current) != BASE_OK)
@@ -222,10 +225,18 @@ static void write_done(struct repl_write *write)
     nodei_write_call_free(call);
 }
 
-static void write_start(struct net_task *task)
+static void start_write(struct nodei_ticket *ticket, bool is_refused)
 {
-    struct nodei_write_call *call = BASE_CONTAINER(task, struct nodei_write_call, task);
-    nodei_write_start(call->cluster, &call->write);
+    struct nodei_write_call *call = BASE_CONTAINER(ticket, struct nodei_write_call, ticket);
+    if (is_refused)
+        write_done(&call->write);
+    else
+        nodei_write_start(call->cluster, &call->write);
+}
+
+static void submit_write(struct net_task *task)
+{
+    nodei_ticket_submit(&BASE_CONTAINER(task, struct nodei_write_call, task)->ticket);
 }
 
 static struct nodei_write_call *write_call_new(struct node_cluster *cluster)
@@ -234,7 +245,7 @@ static struct nodei_write_call *write_call_new(struct node_cluster *cluster)
     if (!call)
         return NULL;
     call->cluster = cluster;
-    call->task.run = write_start;
+    call->task.run = submit_write;
     atomic_init(&call->refs, 1);
     base_buf_init(&call->current, SIZE_MAX / 2);
     sem_init(&call->done, 0, 0);
@@ -297,6 +308,13 @@ static int write_once(struct node_session *session, const struct model_table *ta
     BASE_TRY(retain_write_bytes(&call->write, spec, err));
     call->write.spec.is_synced |= session->policy.is_synced;
 
+    struct base_reader in = base_reader(spec->mutations);
+    struct model_mutation first = {0};
+    const bool has_table = model_mutation_decode(&in, &first);
+    nodei_ticket_init(&call->ticket, session, has_table ? &first.table_id : NULL,
+                      spec->condition.len ? NODEI_TICKET_PAXOS : NODEI_TICKET_WRITE,
+                      &call->write.outcome, start_write);
+
     /* The loop holds its own reference, so that an interrupted caller can abandon the call. */
     discard_signals(&call->done);
     atomic_fetch_add(&call->refs, 1);
@@ -340,6 +358,15 @@ static int repeat_write(struct node_session *session, const struct model_table *
                                                                             : BASE_E_TIMEOUT;
 }
 
+/* Returns whether the session's last write is idempotent and has met an overloaded replica. */
+static bool is_partly_refused(const struct node_session *session)
+{
+    const struct nodei_write_call *call = session->backend.write_call;
+    const struct repl_outcome *outcome = call ? &call->write.outcome : NULL;
+    return outcome && outcome->repeat_safe && outcome->failures &&
+           outcome->failed[0].rc == BASE_E_OVERLOADED;
+}
+
 /* Implements node_backend.write. A coordinator-only node learns from its contact points which
  * members are alive, and sends nothing to those reported dead. That report can be out of date, for
  * example during a rolling restart, so a write can fail although enough replicas are up. After
@@ -360,6 +387,13 @@ static int write_with_retry(struct node_session *session, const struct node_writ
     if (rc == BASE_E_TIMEOUT && node->coordinator_only && !timeout_ns &&
         session->backend.write_call->write.outcome.repeat_safe)
         rc = repeat_write(session, table, spec, began_ns + node->settings.write_request_timeout_ns);
+
+    /* Another replica may have applied the write, so no later error may replace UNKNOWN. */
+    for (struct nodei_retries retries = {0}; rc == BASE_E_UNKNOWN && is_partly_refused(session) &&
+                                             nodei_await_retry(session, &retries);)
+        if (write_once(session, table, spec, 0, NULL, NULL) == BASE_OK)
+            rc = BASE_OK;
+
     if (rc == BASE_OK)
         base_err_clear(err);
     return rc;
@@ -491,6 +525,7 @@ struct cluster_pages {
     struct nodei_loop_call closing;
     struct node_cluster *cluster;
     struct node_session *session;
+    struct nodei_ticket ticket; /* for the first page */
     struct repl_read read;
     struct model_read cmd;
     sem_t done;
@@ -515,6 +550,7 @@ static struct cluster_pages *cluster_pages_of(struct node_pages *pages)
 static void page_done(struct repl_read *read)
 {
     struct cluster_pages *p = BASE_CONTAINER(read, struct cluster_pages, read);
+    nodei_ticket_end(&p->ticket, true);
     if (!read->more && read->page.len <= LAST_PAGE_BYTES) {
         if (base_buf_set(&p->last, read->page) == BASE_OK) {
             repl_read_close(p->cluster->repl, read);
@@ -525,15 +561,27 @@ static void page_done(struct repl_read *read)
     sem_post(&p->done);
 }
 
-static void run_first_page_task(struct net_task *task)
+static void start_reads(struct nodei_ticket *ticket, bool is_refused)
 {
-    struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, first_task);
+    struct cluster_pages *p = BASE_CONTAINER(ticket, struct cluster_pages, ticket);
+    if (is_refused) {
+        p->read.page = p->read.end_pkey = p->read.end_ckey = (struct base_slice){0};
+        p->read.more = false;
+        page_done(&p->read);
+        return;
+    }
+
     while (p) { /* the session may reuse a read as soon as it has started */
         struct cluster_pages *next =
             p->pages.next_in_group ? cluster_pages_of(p->pages.next_in_group) : NULL;
         repl_read_start(p->cluster->repl, &p->read);
         p = next;
     }
+}
+
+static void run_first_page_task(struct net_task *task)
+{
+    nodei_ticket_submit(&BASE_CONTAINER(task, struct cluster_pages, first_task)->ticket);
 }
 
 static void run_next_page_task(struct net_task *task)
@@ -551,6 +599,7 @@ static void run_next_page_task(struct net_task *task)
 static void run_close_task(struct net_task *task)
 {
     struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, closing.task);
+    nodei_ticket_end(&p->ticket, false);
     repl_read_close(p->cluster->repl, &p->read);
     sem_post(&p->closing.done);
 }
@@ -569,6 +618,12 @@ static void submit_reads(struct node_session *session)
         return;
     struct cluster_pages *p = cluster_pages_of(group->first);
     group->first = group->last = NULL;
+
+    /* A group and the segments of a scan belong to a statement that is already running. */
+    const bool may_wait = !p->pages.next_in_group && !p->taken_count;
+    nodei_ticket_init(&p->ticket, session, may_wait ? &p->cmd.table_id : NULL,
+                      p->cmd.pkey.len ? NODEI_TICKET_READ : NODEI_TICKET_SCAN, &p->read.outcome,
+                      start_reads);
     post_page_request(p, &p->first_task);
 }
 

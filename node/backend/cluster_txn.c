@@ -12,6 +12,7 @@
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
+#include "node/backend/ticket.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
@@ -260,27 +261,45 @@ void nodei_write_start(struct node_cluster *cluster, struct repl_write *write)
 
 struct transaction_call {
     struct nodei_loop_call loop;
+    struct nodei_ticket ticket;
     struct repl_transaction repl;
 };
 
 static void call_done(struct repl_transaction *repl)
 {
     struct transaction_call *call = BASE_CONTAINER(repl, struct transaction_call, repl);
+    nodei_ticket_end(&call->ticket, true);
     nodei_transaction_check_dropped(call->loop.cluster->node, repl);
     if (repl->is_in_series)
         net_loop_defer_hooks(call->loop.cluster->loop);
     sem_post(&call->loop.done);
 }
 
-static void call_start(struct net_task *task)
+static void start_call(struct nodei_ticket *ticket, bool is_refused)
 {
-    struct transaction_call *call = BASE_CONTAINER(task, struct transaction_call, loop.task);
-    repl_transaction_start(call->loop.cluster->repl, &call->repl);
+    struct transaction_call *call = BASE_CONTAINER(ticket, struct transaction_call, ticket);
+    if (is_refused)
+        call_done(&call->repl);
+    else
+        repl_transaction_start(call->loop.cluster->repl, &call->repl);
 }
 
-static void cancel_call(void *call, struct repl *repl)
+static void submit_call(struct net_task *task)
 {
-    repl_transaction_cancel(repl, &((struct transaction_call *)call)->repl);
+    nodei_ticket_submit(&BASE_CONTAINER(task, struct transaction_call, loop.task)->ticket);
+}
+
+static void cancel_call(void *arg, struct repl *repl)
+{
+    struct transaction_call *call = arg;
+    if (!call->ticket.inner.queue) {
+        repl_transaction_cancel(repl, &call->repl);
+        return;
+    }
+
+    call->repl.outcome.rc =
+        base_err_set(&call->repl.outcome.err, BASE_E_INTERRUPTED, "interrupted");
+    call_done(&call->repl);
 }
 
 /* Runs the transaction on the loop, which uses the caller's memory until it ends. An interrupt
@@ -305,8 +324,13 @@ int nodei_transact_in_cluster(struct node_session *session, struct model_transac
                               struct base_err *err)
 {
     for (bool is_retry = false;; is_retry = true) {
-        struct transaction_call call = {.loop.task.run = call_start,
+        struct transaction_call call = {.loop.task.run = submit_call,
                                         .repl = {.spec = spec, .done = call_done}};
+
+        /* A transaction with a hold continues a round of Paxos, and must not wait. */
+        nodei_ticket_init(&call.ticket, session,
+                          spec->partition_count && !spec->hold ? &spec->partitions->table_id : NULL,
+                          NODEI_TICKET_PAXOS, &call.repl.outcome, start_call);
         run_call(session, &call);
 
         /* A node that shuts down may have proposed the writes, so nobody may send them again. */

@@ -334,6 +334,28 @@ int nodei_decode_txn(struct base_reader *in, const struct model_schema *schema,
     return decode_mutations(in, arena, served, t, err);
 }
 
+uint64_t nodei_classify_txn(struct base_reader *in, struct base_uuid *table_id)
+{
+    struct base_slice bytes;
+    struct model_mutation first;
+    uint64_t hold, ignored, read_count;
+    uint8_t flags;
+
+    if (!base_get_u8(in, &flags) ||
+        (flags & HAS_DIGEST && !base_get_raw(in, BASE_DIGEST_LEN, &bytes)) ||
+        !base_get_varint(in, &hold) || hold || !base_get_varint(in, &ignored) ||
+        !base_get_varint(in, &ignored) || !base_get_varint(in, &read_count))
+        return 0;
+
+    if (read_count && base_get_bytes(in, &bytes))
+        return 3 * model_command_classify(bytes, table_id);
+    if (read_count || !base_get_varint(in, &ignored) || !model_mutation_decode(in, &first))
+        return 0;
+
+    *table_id = first.table_id;
+    return 3 * base_checksum(table_id, sizeof *table_id);
+}
+
 int nodei_end_txn_response(const struct nodei_served_txn *served, const struct model_transaction *t,
                            struct base_err *err)
 {

@@ -68,5 +68,8 @@ BASE_MUST int nodei_decode_txn(struct base_reader *in, const struct model_schema
 /* Completes the response after *t has succeeded. Returns UNKNOWN if memory is exhausted. */
 BASE_MUST int nodei_end_txn_response(const struct nodei_served_txn *served,
                                      const struct model_transaction *t, struct base_err *err);
+/* Does the work of node_relay_classify() for the request in `in`. One with a hold continues a round
+ * of Paxos, and therefore has no class. */
+uint64_t nodei_classify_txn(struct base_reader *in, struct base_uuid *table_id);
 
 #endif

@@ -396,9 +396,9 @@ static int commit_chunk(struct commit *c, struct base_err *err)
     struct nodei_retries retries = {0};
     int rc;
 
-    /* After these errors nothing has been proposed. */
-    while (((rc = run_transaction(c, err)) == BASE_E_OVERLOADED || rc == BASE_E_BUSY) &&
-           nodei_await_retry(c->session, &retries))
+    /* After BUSY nothing has been proposed. A load waits longer than the busy timeout. */
+    while ((rc = run_transaction(c, err)) == BASE_E_BUSY &&
+           node_session_is_batch_unlogged(c->session) && nodei_await_retry(c->session, &retries))
         base_err_clear(err);
 
     /* A joined range may be too large because of tombstones or new rows between two neighbours. */

@@ -44,48 +44,59 @@ size_t nodei_fit_chunk(const struct node_session *session, size_t size)
     return quarter && quarter < size ? (size_t)quarter : size;
 }
 
-bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries)
+/* Returns how long the session repeats a request. One with a timeout of its own repeats none. */
+static uint64_t get_retry_period_ns(const struct node_session *session)
 {
-    const struct node *node = session->node;
-    const uint64_t now_ns = base_clock_mono(node->clock).ns;
-    if (!session->txn.open || !node_session_is_batch_unlogged(session))
-        return false;
-
-    if (!retries->end_ns)
-        retries->end_ns = now_ns + RETRY_TIMEOUTS * node->settings.write_request_timeout_ns;
-    if (retries->delay_ns < DELAY_MAX_NS / 2)
-        retries->delay_ns = 2 * retries->delay_ns + POLL_NS;
-
-    for (uint64_t waited_ns = 0; now_ns < retries->end_ns && !nodei_interrupted(session);
-         waited_ns += POLL_NS) {
-        if (waited_ns >= retries->delay_ns)
-            return true;
-        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
-    }
-    return false;
+    if (session->txn.open && node_session_is_batch_unlogged(session))
+        return RETRY_TIMEOUTS * session->node->settings.write_request_timeout_ns;
+    return node_is_standalone(session->node) || session->policy.timeout_ms
+               ? 0
+               : nodei_get_busy_timeout_ns(session);
 }
 
-/* Sends an idempotent write until it succeeds, or fails for another reason than load. Once an
- * attempt has failed with anything but OVERLOADED, and so may have taken effect, later errors do
- * not replace its own. */
+bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries)
+{
+    uint64_t now_ns = base_clock_mono(session->node->clock).ns, random;
+    if (!retries->end_ns)
+        retries->end_ns = now_ns + get_retry_period_ns(session);
+    if (now_ns >= retries->end_ns)
+        return false;
+
+    /* The jitter keeps clients that were refused together from returning together. */
+    if (retries->delay_ns < DELAY_MAX_NS / 2)
+        retries->delay_ns = 2 * retries->delay_ns + POLL_NS;
+    node_random(&random, sizeof random);
+    const uint64_t until_ns = now_ns + retries->delay_ns / 2 + random % retries->delay_ns;
+
+    while (now_ns < until_ns && now_ns < retries->end_ns) {
+        if (nodei_interrupted(session))
+            return false;
+
+        const uint64_t left_ns = until_ns - now_ns;
+        nanosleep(&(struct timespec){.tv_nsec = left_ns < POLL_NS ? (long)left_ns : POLL_NS}, NULL);
+        now_ns = base_clock_mono(session->node->clock).ns;
+    }
+    return true;
+}
+
+/* Sends an idempotent write until it succeeds, or fails for another reason than load. The first
+ * attempt may have taken effect, so later errors do not replace its own. */
 static int send_with_retries(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err)
 {
     struct nodei_retries retries = {0};
-    int rc = nodei_txn_send(session, write, err), last = rc;
+    const int rc = nodei_txn_send(session, write, err);
+    int last = rc;
 
     /* Replicas that have been too slow to respond may then count as down for a while. */
-    while ((last == BASE_E_OVERLOADED || last == BASE_E_TIMEOUT || last == BASE_E_UNKNOWN ||
+    while ((last == BASE_E_TIMEOUT || last == BASE_E_UNKNOWN ||
             (last == BASE_E_UNAVAILABLE && rc != last)) &&
-           nodei_await_retry(session, &retries)) {
-        struct base_err again = {0};
-        last = nodei_txn_send(session, write, &again);
-        if (last == BASE_OK || rc == BASE_E_OVERLOADED) {
-            rc = last;
-            base_err_copy(err, &again);
-        }
-    }
-    return rc;
+           nodei_await_retry(session, &retries))
+        last = nodei_txn_send(session, write, &(struct base_err){0});
+
+    if (last == BASE_OK)
+        base_err_clear(err);
+    return last == BASE_OK ? BASE_OK : rc;
 }
 
 static bool is_cancelled(void *chunk)

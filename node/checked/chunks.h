@@ -19,9 +19,10 @@ struct nodei_retries {
     uint64_t end_ns;   /* the monotonic time after which no attempt begins */
     uint64_t delay_ns; /* before the latest attempt */
 };
-/* Waits before the next attempt, a little longer each time, and returns true. Returns false if the
- * session has no transaction in unlogged mode, is interrupted, or has been trying for 15 times
- * write_request_timeout. */
+/* Waits before the next attempt, for a random time that grows to about a second, and returns true.
+ * Returns false if the session is interrupted, or has been trying for its busy timeout. A
+ * transaction in unlogged mode tries for 15 times write_request_timeout instead, and any other
+ * request to a standalone store is not repeated. */
 bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries);
 
 /* Like nodei_txn_send(), but repeats an unlogged write that is idempotent while the cluster is

@@ -8,7 +8,9 @@
  *  2. A read always fits if no memory is held, so a page may be larger than the whole budget. Such
  *     a page must not stall other clients, so a client that holds nothing may exceed the budget by
  *     EXEMPT_BYTES.
- *  3. `on_resume` is called only from the timer, never from within a call made by a read. */
+ *  3. `on_resume` is called only from the timer, never from within a call made by a read.
+ *  4. A small read that its statement consumes at once is exempt from invariant 1. It then counts
+ *     for a client of its own, so that a stream of them cannot starve the read that they pass. */
 #include "node/cluster/read_admission.h"
 
 enum { SMALL_BYTES = 64 << 10, ROWS_PER_CLOCK_CHECK = 64 /* rows between two clock checks */ };
@@ -115,6 +117,12 @@ bool nodei_read_try_reserve(struct nodei_read_admission *admission,
     struct node_reader *reader = ticket->reader;
     if (!reader)
         return true;
+
+    const struct nodei_read_ticket *first = TAILQ_FIRST(&reader->waiting);
+    if (ticket->may_overtake && !ticket->is_admitted && bytes <= EXEMPT_BYTES && first &&
+        (first->wanted == 0 || first->wanted > EXEMPT_BYTES))
+        reader = ticket->reader = &admission->overtakers; /* invariant 4 */
+
     if (!ticket->is_admitted &&
         (!TAILQ_EMPTY(&reader->waiting) || !has_budget(admission, reader, bytes))) {
         enqueue_read(admission, ticket, bytes);
@@ -151,7 +159,10 @@ void nodei_read_release(struct nodei_read_admission *admission, struct nodei_rea
 
 static bool is_time_slice_over(const struct nodei_read_admission *admission)
 {
-    return base_clock_mono(admission->clock).ns - net_loop_now(admission->loop).ns > TIME_SLICE_NS;
+    const uint64_t iteration_ns = net_loop_now(admission->loop).ns,
+                   began_ns =
+                       admission->resumed_ns > iteration_ns ? admission->resumed_ns : iteration_ns;
+    return base_clock_mono(admission->clock).ns - began_ns > TIME_SLICE_NS;
 }
 
 bool nodei_read_try_next_row(struct nodei_read_admission *admission,
@@ -185,18 +196,18 @@ bool nodei_read_try_next_page(struct nodei_read_admission *admission,
 }
 
 /* Resumes the first waiting read of each client, round-robin, until the time slice ends or no
- * client's read fits. The first read that fits is resumed even after the slice has ended, because
- * other work could use up every slice. */
+ * client's read fits. The slice begins here, because other work could use up every iteration's. */
 static void resume_reads(struct net_timer *timer)
 {
     struct nodei_read_admission *admission =
         BASE_CONTAINER(timer, struct nodei_read_admission, resume_timer);
     struct node_reader *first_blocked = NULL;
-    for (bool has_resumed = false;
-         admission->waiting_count && TAILQ_FIRST(&admission->waiting) != first_blocked;) {
+
+    admission->resumed_ns = base_clock_mono(admission->clock).ns;
+    while (admission->waiting_count && TAILQ_FIRST(&admission->waiting) != first_blocked) {
         struct node_reader *reader = TAILQ_FIRST(&admission->waiting);
         struct nodei_read_ticket *ticket = TAILQ_FIRST(&reader->waiting);
-        if (has_resumed && is_time_slice_over(admission)) {
+        if (is_time_slice_over(admission)) {
             node_read_schedule_resume(admission);
             return;
         }
@@ -209,7 +220,6 @@ static void resume_reads(struct net_timer *timer)
         }
 
         first_blocked = NULL;
-        has_resumed = true;
         stop_waiting(admission, ticket);
         ticket->is_admitted = ticket->wanted > 0;
         ticket->was_resumed = true;

@@ -3,8 +3,9 @@
  * A read holds each page that it builds from the replicas' responses until the rows are consumed.
  * All pages together may use `bytes_max`, and one client (connection) an eighth of that. A read
  * that does not fit waits. Waiting clients are admitted round-robin, and the reads of one client in
- * FIFO order. Small reads may exceed `bytes_max` by a quarter, so that they proceed while full
- * pages queue. A client that does not consume its responses gets no further reads admitted.
+ * FIFO order, apart from small ones that may overtake. Small reads may exceed `bytes_max` by a
+ * quarter, so that they proceed while full pages queue. A client that does not consume its
+ * responses gets no further reads admitted.
  *
  * CPU time is shared too: a client's reads yield once a loop iteration has used up its time slice
  * of 300 µs.
@@ -19,10 +20,11 @@
  * the budget is free. One connection can thus keep a slow disk busy. */
 enum { NODEI_SMALL_READS = 64 };
 
-/* The state of one read, owned by the caller. Zero it and set `reader` and `on_resume`. */
+/* The state of one read, owned by the caller. Zero it and set the first three members. */
 struct nodei_read_ticket {
     struct node_reader *reader; /* NULL for internal reads, which never wait */
     void (*on_resume)(struct nodei_read_ticket *ticket); /* the wait has ended: repeat the call */
+    bool may_overtake; /* its statement needs no other read first, so it may pass them if small */
     TAILQ_ENTRY(nodei_read_ticket) in_reader;
     size_t wanted; /* bytes that it waits for; 0 if it has only yielded */
     size_t held;   /* bytes reserved by this read */

@@ -220,19 +220,6 @@ struct node_offload_job {                       /* owned by the caller; must liv
 BASE_MUST bool node_offload_submit(struct nodei_offload *work, struct node_offload_job *job,
                                    uint64_t *turn);
 
-/* The state of one client connection, which all of its reads share. The caller owns it, zeroes it
- * and optionally sets `may_read`. */
-struct node_reader {
-    /* true if the client can buffer `bytes` more */
-    bool (*may_read)(struct node_reader *reader, size_t bytes);
-    TAILQ_ENTRY(node_reader) in_admission; /* linked while the client has waiting reads */
-    /* the client's waiting reads, in the order in which they resume */
-    TAILQ_HEAD(, nodei_read_ticket) waiting;
-    size_t held;           /* bytes reserved by all of the client's reads */
-    uint64_t iteration_ns; /* start of the loop iteration in which `row_count` was last checked */
-    uint32_t row_count;    /* rows processed; the clock is checked only every few rows */
-};
-
 /* Schedules another attempt to admit waiting reads. Call when a client has consumed responses. */
 void node_read_schedule_resume(struct nodei_read_admission *admission);
 

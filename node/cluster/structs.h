@@ -10,14 +10,29 @@
 
 enum { NODEI_SERVICES_MAX = 16 };
 
+/* The state of one client connection, which all of its reads share. The caller owns it, zeroes it
+ * and optionally sets `may_read`. */
+struct node_reader {
+    /* true if the client can buffer `bytes` more */
+    bool (*may_read)(struct node_reader *reader, size_t bytes);
+    TAILQ_ENTRY(node_reader) in_admission; /* linked while the client has waiting reads */
+    /* the client's waiting reads, in the order in which they resume */
+    TAILQ_HEAD(, nodei_read_ticket) waiting;
+    size_t held;           /* bytes reserved by all of the client's reads */
+    uint64_t iteration_ns; /* start of the loop iteration in which `row_count` was last checked */
+    uint32_t row_count;    /* rows processed; the clock is checked only every few rows */
+};
+
 struct nodei_read_admission {
     struct net_loop *loop;
     struct base_clock *clock;
     size_t bytes_max, held; /* the budget, and the bytes reserved by all reads */
     /* the clients that have waiting reads, in round-robin order */
     TAILQ_HEAD(, node_reader) waiting;
+    struct node_reader overtakers; /* the small reads that have passed their clients' queues */
     size_t waiting_count;          /* number of waiting reads */
     struct net_timer resume_timer; /* resumes waiting reads */
+    uint64_t resumed_ns;           /* when it last began to do so */
 };
 
 /* The offload thread and its queues. `mutex` protects the queues, `turn`, `stopping` and

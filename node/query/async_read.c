@@ -350,7 +350,8 @@ static enum cql_progress read_open(struct node_client *client, struct cql_read *
 
     r->client = client;
     r->read = read;
-    r->ticket = (struct nodei_read_ticket){.reader = client->reader, .on_resume = on_resume};
+    r->ticket = (struct nodei_read_ticket){
+        .reader = client->reader, .on_resume = on_resume, .may_overtake = read->is_awaited};
     r->wait_timer.fired = on_wait_timeout;
     read->state = r;
 

@@ -2,6 +2,9 @@
  * rows. */
 #include "node/relay/relay_private.h"
 
+#include "base/checksum.h"
+#include "node/backend/remote_txn.h"
+
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "model/schema/change.h"
@@ -239,6 +242,28 @@ bool node_relay_is_write(struct base_slice request)
 {
     return request.len &&
            (request.data[0] == NODE_RELAY_WRITE || request.data[0] == NODE_RELAY_TRANSACT);
+}
+
+uint64_t node_relay_classify(struct base_slice request, struct base_uuid *table_id)
+{
+    struct base_reader in = base_reader(request);
+    struct base_slice head, bytes;
+    struct model_mutation first;
+    if (!base_get_raw(&in, NODE_RELAY_HEAD_LEN, &head))
+        return 0;
+    if (head.data[0] == NODE_RELAY_TRANSACT)
+        return nodei_classify_txn(&in, table_id);
+
+    /* Two bytes precede both the command of a read and the condition of a write. */
+    if (!base_get_raw(&in, 2, &bytes) || !base_get_bytes(&in, &bytes))
+        return 0;
+    if (head.data[0] == NODE_RELAY_READ)
+        return model_command_classify(bytes, table_id);
+    if (head.data[0] != NODE_RELAY_WRITE || !model_mutation_decode(&in, &first))
+        return 0;
+
+    *table_id = first.table_id;
+    return ~base_checksum(table_id, sizeof *table_id) + (bytes.len > 0);
 }
 
 static int prepare_body(struct nodei_relayed *r, uint8_t kind)

@@ -39,10 +39,16 @@ int nodei_txn_send(struct node_session *session, const struct node_write_request
     if (session->txn.spill && !write->table)
         return nodei_spill_commit(session, write->order.flags, err);
 
-    for (;;) {
+    /* Over plain CQL, an unlogged write is several requests, of which some may have succeeded. */
+    const bool may_repeat = write->spec->logged || write->spec->mutation_count == 1 ||
+                            !nodei_is_counter_write(session, write->table, write->spec);
+
+    for (struct nodei_retries retries = {0};;) {
         const struct node_backend *backend = session->node->backend;
-        int rc = backend->write(session, write, err);
-        if (rc != BASE_E_CLOSED || session->node->backend == backend)
+        const int rc = backend->write(session, write, err);
+        if (rc == BASE_E_OVERLOADED && may_repeat && nodei_await_retry(session, &retries))
+            base_err_clear(err);
+        else if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
     }
 }
@@ -308,7 +314,7 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
                        struct base_err *err)
 {
     BASE_TRY(node_begin_request(session, err));
-    for (;;) {
+    for (struct nodei_retries retries = {0};;) {
         const struct node_backend *backend = session->node->backend;
         BASE_TRY(nodei_backend_wait(backend, session->node, session, err));
         if (!backend->transact)
@@ -316,8 +322,11 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
                 err, BASE_E_INVALID,
                 "a transaction cannot read a transactional table of a server that gets only "
                 "CQL; use CQL BEGIN TRANSACTION");
+
         const int rc = backend->transact(session, spec, err);
-        if (rc != BASE_E_CLOSED || session->node->backend == backend)
+        if (rc == BASE_E_OVERLOADED && nodei_await_retry(session, &retries))
+            base_err_clear(err);
+        else if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
     }
 }

@@ -38,7 +38,7 @@ groups:
           description: Run ringlet status on that node for the cause and the remedy (troubleshooting.md, Degraded states).
       # The states that this rule omits have rules of their own.
       - alert: RingletDegraded
-        expr: ringlet_degraded{state!~"disk_nearly_full|writer_stuck|writers_queued|collection_stopped|backup_stalled|partition_stalled|hints_stalled"} == 1 and on (instance) ringlet_ready == 1
+        expr: ringlet_degraded{state!~"disk_nearly_full|writer_stuck|writers_queued|collection_stopped|backup_stalled|partition_stalled|hints_stalled|shedding_load"} == 1 and on (instance) ringlet_ready == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -58,6 +58,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the hints of {{ $labels.keyspace }}.{{ $labels.table }} make no progress: {{ $labels.reason }}"
           description: Run ringlet status on that node for the target, the cause and the remedy (reference/cluster.md, Degraded states).
+      - alert: RingletSheddingLoad
+        expr: ringlet_shed_requests > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded, and refuses requests of {{ $labels.client }}{{ if $labels.table }} for {{ $labels.table }}{{ end }}"
+          description: Reduce the load of that client, or add nodes (reference/node.md, Overload).
       - alert: RingletMetadataBehind
         expr: ringlet_table_stalled{state="metadata_stale"} == 1
         for: 1m

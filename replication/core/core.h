@@ -122,6 +122,16 @@ struct repli_call {
      * set if the transport reported that no reply will come. */
     bool pending, unanswered;
 };
+/* Returns how long to wait before a fallback sends more requests: `delay_ns`, or up to `limit_ns`
+ * while most peers respond slowly. A fallback helps against one slow peer, but adds to a load. */
+uint64_t repli_stretch_for_load(const struct repl *repl, uint64_t delay_ns, uint64_t limit_ns);
+/* Returns the time after which a member counts as slow for a request that has `timeout_ns` left,
+ * where no latency percentile applies. */
+static inline uint64_t repli_slow_threshold_ns(const struct repl *repl, uint64_t timeout_ns)
+{
+    return repli_stretch_for_load(repl, timeout_ns / 32, timeout_ns / 2);
+}
+
 struct repli_peer {
     struct base_uuid host_id; /* zero accepts any node at the address */
     struct base_slice address;
@@ -221,6 +231,7 @@ void repli_record_write_latency(struct repl *repl, const struct model_write *wri
                                 uint64_t started_ns);
 /* It must be closed after the subsystems that complete requests. */
 extern const struct repli_subsystem repli_table_latencies_subsystem;
+extern const struct repli_subsystem repli_overload_subsystem;
 
 /* Rows of the internal tables (internal_tables.c). */
 
@@ -367,6 +378,11 @@ struct repl {
      * coordinator-only node, when the reference was last contradicted. */
     uint64_t disputed_ns;
     struct repli_clock_sample own_clock;
+    /* The round trip to the most distant live member, without the time in its queues. */
+    uint64_t round_trip_ns;
+    /* The lower quartile of the recent latencies of peers. Load raises it, but one slow peer does
+     * not. */
+    uint64_t usual_latency_ns;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
     size_t placement_count;
     /* Addresses that are neither in the configuration nor in the ring (addresses.h). */
@@ -457,6 +473,7 @@ struct repl {
     /* The trace observer for operations that start now (0 if none), and the last id assigned. */
     uint64_t observer, last_observer_id;
     /* Private state of the subsystems. */
+    struct repli_overload *overload;
     struct repli_metadata *metadata;
     struct repli_join *join;
     struct repli_locator *locator;

@@ -12,6 +12,7 @@
 #include "model/row/mutation.h"
 #include "model/row/repaired.h"
 #include "model/type/key_range.h"
+#include "replication/core/overload.h"
 
 struct model_change;
 struct base_clock;
@@ -51,6 +52,9 @@ struct repl_inbound {
     unsigned version;            /* the greatest message version of both nodes; 0 if unknown */
     /* A body that replication/ has received from a relay and owns. The transport passes NULL. */
     struct base_shared *forwarded;
+    /* Overload control of a client's read. The transport passes zeros. */
+    struct repl_ticket ticket;
+    struct repl *repl;
 };
 struct repl_transport {
     const struct repl_transport_ops *ops;
@@ -836,7 +840,7 @@ enum repl_request_kind {
     X(reads) X(range_reads) X(writes) X(batches) X(conditional_writes) \
     X(counter_writes) \
     X(read_unavailables) X(read_timeouts) X(read_failures) \
-    X(write_unavailables) X(write_timeouts) X(write_failures) X(overloaded) \
+    X(write_unavailables) X(write_timeouts) X(write_failures) X(overloaded) X(requests_shed) \
     X(digest_mismatches) X(read_repairs) X(speculative_retries) X(short_reads) \
     X(repaired_ranges) X(repair_failures) X(repair_bytes) \
     X(fences_healed) X(refetch_failures) X(refetch_bytes) \

@@ -74,6 +74,29 @@ static void unlink_call(struct repl *repl, struct repli_call *call)
     repli_timer_disarm(repl, &call->timer);
 }
 
+/* Moves repl->usual_latency_ns one step towards the latency of a call. It is three times as large
+ * downwards as upwards, so the estimate settles where a quarter of the samples are smaller. */
+static void observe_latency(struct repl *repl, const struct repli_call *call)
+{
+    uint64_t *usual_ns = &repl->usual_latency_ns;
+    if (call->lane == REPL_LANE_GOSSIP || call->is_held || call->advanced_ns)
+        return;
+
+    if (repli_now(repl) - call->sent_ns > *usual_ns)
+        *usual_ns += *usual_ns / 64 + 1000;
+    else
+        *usual_ns -= *usual_ns / 22;
+}
+
+uint64_t repli_stretch_for_load(const struct repl *repl, uint64_t delay_ns, uint64_t limit_ns)
+{
+    const uint64_t load_ns = repl->usual_latency_ns > repl->round_trip_ns
+                                 ? 8 * (repl->usual_latency_ns - repl->round_trip_ns)
+                                 : 0;
+    const uint64_t stretched_ns = load_ns < limit_ns ? load_ns : limit_ns;
+    return stretched_ns > delay_ns ? stretched_ns : delay_ns;
+}
+
 void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
                     const struct base_message *reply)
 {
@@ -82,6 +105,9 @@ void repli_call_end(struct repl *repl, struct repli_call *call, int rc,
         rc = BASE_E_TIMEOUT;
         reply = NULL;
     }
+    if (rc == BASE_OK)
+        observe_latency(repl, call);
+
     unlink_call(repl, call);
     uint64_t observer = repl_trace_observer_set(repl, call->observer);
     if (BASE_UNLIKELY(call->observer))
@@ -461,6 +487,7 @@ static void release_request(struct repl *repl, struct repl_inbound *in,
     struct base_buf request = repli_pieces_detach(repl, in);
     struct base_shared *forwarded = in->forwarded;
 
+    repl_permit_release(repl, &in->ticket.permit, true);
     if (message)
         repl->ports.transport->ops->reply(repl->ports.transport, in, message);
     else

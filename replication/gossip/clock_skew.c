@@ -35,6 +35,7 @@
 #define HELD_US_MAX INT64_C(60000000) /* ignore samples that the peer held for longer */
 #define TIME_US_MAX (INT64_C(1) << 60)
 #define AGE_PENALTY_DIVISOR 1000 /* each second of age adds 1 ms to a sample's round trip */
+#define ROUND_TRIP_MAX_NS UINT64_C(400000000) /* a longer one is probably due to a queue */
 #define WARN_INTERVAL_NS UINT64_C(3600000000000)
 /* How long a coordinator-only node rejects writes after its time has jumped. */
 #define JUMP_BACKOFF_NS UINT64_C(1000000000)
@@ -242,6 +243,13 @@ void repli_clocks_on_response(struct repl *repl)
         update_reference(repl);
 }
 
+static void raise_round_trip(struct repl *repl, const struct repli_clock_sample *clock)
+{
+    const uint64_t ns = clock->round_trip_us * 1000;
+    if (ns > repl->round_trip_ns)
+        repl->round_trip_ns = ns < ROUND_TRIP_MAX_NS ? ns : ROUND_TRIP_MAX_NS;
+}
+
 void repli_clocks_evaluate_skew(struct repl *repl)
 {
     struct repli_gossip *gossip = repl->gossip;
@@ -249,13 +257,18 @@ void repli_clocks_evaluate_skew(struct repl *repl)
         (gossip->count > MEDIAN_EVERY_ROUND_MEMBERS_MAX && gossip->own.version % 8))
         return;
     update_reference(repl);
+
+    repl->round_trip_ns = 0;
     for (size_t i = 0; i < gossip->count; i++) {
         struct repli_gossip_peer *peer = gossip->peers[i];
         int member =
             peer->alive && peer->clock.known ? ring_member_find(repl->ring, peer->host_id) : -1;
-        if (member >= 0)
-            log_skew(repl, &peer->clock, repl->ring->members[member].address,
-                     peer->clock.wall_us - repl->cluster_wall_us);
+        if (member < 0)
+            continue;
+
+        log_skew(repl, &peer->clock, repl->ring->members[member].address,
+                 peer->clock.wall_us - repl->cluster_wall_us);
+        raise_round_trip(repl, &peer->clock);
     }
 }
 
@@ -267,6 +280,11 @@ void repli_clocks_adopt_cluster_time(struct repl *repl, uint64_t requested_ns,
     repli_clock_record_sample(repl, &repl->own_clock, requested_ns, reply);
     if (!repl->own_clock.known)
         return;
+
+    /* This node measures only its contact. */
+    repl->round_trip_ns = repl->has_several_dcs ? ROUND_TRIP_MAX_NS / 2 : 0;
+    raise_round_trip(repl, &repl->own_clock);
+
     if (contradicts_reference(repl, repl->own_clock.wall_us))
         repl->disputed_ns = repli_now(repl);
     set_reference(repl, repl->own_clock.wall_us);

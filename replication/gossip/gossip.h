@@ -72,12 +72,6 @@ double repli_snitch_latency_ms(const struct repl *repl, struct base_uuid host_id
 /* Returns the latency below which `fraction` of the recent reads from all peers completed, or 0 if
  * there are too few samples. This is the threshold for speculative retry. */
 uint64_t repli_snitch_percentile_ns(const struct repl *repl, double fraction);
-/* Returns the time after which a member counts as slow for a request that has `timeout_ns` left,
- * where no latency percentile applies. */
-static inline uint64_t repli_slow_threshold_ns(uint64_t timeout_ns)
-{
-    return timeout_ns / 32;
-}
 /* Sorts member indexes by proximity: this node, the same rack, the same data centre, then the rest.
  * The order within a class is preserved. If that would put a replica ahead of one that is faster by
  * more than `dynamic_snitch_badness`, sorts by latency instead. */

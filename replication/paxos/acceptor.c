@@ -497,6 +497,14 @@ void repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *named
     }
 }
 
+/* Returns whether no request waits for the accepted value, while newer values keep arriving. Its
+ * proposer is then probably delayed by load, to which a recovery round would add. */
+static bool is_probably_delayed(const struct repl *repl, const struct repli_instance *i)
+{
+    return !i->reads && !i->waiting_prepares && repli_now(repl) < repl->paxos->busy_until_ns &&
+           repli_now(repl) < i->first_accepted_ns + REPLI_PAXOS_RECOVER_MAX_NS / 2;
+}
+
 /* Returns whether a recovery round would only disturb a resolution, would only repeat a write whose
  * view updates may take long, or could not start now. */
 static bool must_postpone_recovery(const struct repl *repl, const struct repli_instance *i)
@@ -524,7 +532,8 @@ void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer)
     if (is_due && !repli_instance_is_locally_replicated(repl, i)) {
         repli_instance_schedule_recovery(repl, i, 2 * i->recovery_delay_ns);
         repli_instance_drop_value(repl, i);
-    } else if (is_due && !i->recovering && must_postpone_recovery(repl, i)) {
+    } else if (is_due && !i->recovering &&
+               (is_probably_delayed(repl, i) || must_postpone_recovery(repl, i))) {
         i->recover_at_ns = repli_now(repl) + REPLI_PAXOS_LEASE_NS;
     } else if (is_due && !i->recovering) {
         repli_instance_schedule_recovery(repl, i, 2 * i->recovery_delay_ns);

@@ -171,7 +171,7 @@ void repli_paxos_record_accept_latency(struct repl *repl, uint64_t latency_ns)
 
 /* Returns the recovery delay plus a jitter that differs between replicas, so that their recovery
  * rounds do not compete. A running coordinator needs several syncs to finish, and a recovery would
- * take the next proposer's lease, so a slow disk lengthens the delay. */
+ * take the next proposer's lease, so a slow disk or a load lengthens the delay. */
 static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repli_instance *i)
 {
     uint64_t mixed =
@@ -180,6 +180,7 @@ static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repl
     /* A distant coordinator needs two more round trips to send DONE. No read waits meanwhile. */
     return i->recovery_delay_ns + mixed % i->recovery_delay_ns +
            4 * repl->paxos->accept_latency_ns +
+           repli_stretch_for_load(repl, 0, REPLI_PAXOS_RECOVER_MAX_NS / 4) +
            (i->state == REPLI_VALUE_WRITTEN ? i->distant_lease_ns : 0);
 }
 
@@ -204,6 +205,7 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     const bool is_repeated = i->accepted && base_slice_equal(i->value_bytes, bytes);
     if (!is_repeated) {
         i->first_accepted_ns = repli_now(repl);
+        repl->paxos->busy_until_ns = repli_now(repl) + REPLI_PAXOS_RECOVER_NS;
         i->epoch = repl_epoch(repl);
         i->progress = REPLI_AWAITS_QUORUM;
         i->write_rc = BASE_OK;

@@ -232,8 +232,9 @@ struct repli_paxos {
     struct repli_paxos_request *awaiting_reservation, **awaiting_reservation_end;
     /* The longest time that storing an accepted value has recently taken. */
     uint64_t accept_latency_ns;
-    bool reserving; /* a write that raises `reserved` is in flight */
-    bool loaded;    /* the acceptor's state has been read from disk */
+    uint64_t busy_until_ns; /* REPLI_PAXOS_RECOVER_NS after it last accepted a new value */
+    bool reserving;         /* a write that raises `reserved` is in flight */
+    bool loaded;            /* the acceptor's state has been read from disk */
     struct repli_paxos_waiter *reads_awaiting_load; /* reads waiting for `loaded` */
     struct repli_timer load_retry_timer;
     struct repli_paxos_recovery *recovery; /* while repl->is_abstaining, memory permitting */

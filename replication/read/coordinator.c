@@ -67,6 +67,7 @@ struct read_state {
     uint8_t merged[MODEL_PAGE_DIGEST_LEN];
     struct repl_reservation memory; /* invariant 4 */
     bool has_kept_turn;             /* see keep_turn() */
+    bool is_continued;              /* the page in progress is not the first */
 };
 
 static void round_begin(struct read_state *s);
@@ -413,6 +414,13 @@ static void on_round_failed(struct read_state *s, int rc)
         round_begin(s);
         return;
     }
+
+    /* A session can repeat only the first page of a read that the replicas have shed. */
+    if (rc == BASE_E_OVERLOADED && s->is_continued && repli_is_coordinator_only(repl) &&
+        repli_now(repl) + 2 * HEALING_RETRY_NS < s->deadline_ns) {
+        repli_timer_arm_after(repl, &s->timer, HEALING_RETRY_NS);
+        return;
+    }
     if (rc == BASE_E_BUSY) {
         wait_for_healing(s);
         return;
@@ -704,6 +712,7 @@ static void page_begin(struct repl *repl, struct repl_read *read)
         is_range(s) ? repl->config.range_timeout_ns : repl->config.read_timeout_ns;
     repl->client_requests++;
     s->is_page_in_progress = true;
+    s->is_continued = read->more;
     s->unavailable_ns = 0;
     s->began_ns = repli_now(repl);
     s->deadline_ns = s->began_ns + (read->timeout_ns ? read->timeout_ns : configured);

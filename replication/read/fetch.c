@@ -928,11 +928,12 @@ static void begin_digest_read(struct repli_fetch *f)
                       base_slice_equal(f->table->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))) {
         if (f->required && repli_is_remote(f->repl, &f->ring->members[f->members[f->required - 1]]))
             after = left / 4;
-        else if (after > repli_slow_threshold_ns(left))
-            after = repli_slow_threshold_ns(left);
+        else if (after > repli_slow_threshold_ns(f->repl, left))
+            after = repli_slow_threshold_ns(f->repl, left);
     }
-    if (!has_spare && after < repli_slow_threshold_ns(left))
-        after = repli_slow_threshold_ns(left); /* splitting discards the requests in flight */
+    if (!has_spare && after < repli_slow_threshold_ns(f->repl, left))
+        after =
+            repli_slow_threshold_ns(f->repl, left); /* splitting discards the requests in flight */
     f->is_speculation_due = after == 0;
     if (after > 0 && after < left)
         repli_timer_arm_after(f->repl, &f->speculation, after);
@@ -950,7 +951,7 @@ static void begin_index_choice(struct repli_fetch *f, uint64_t left_ns)
     if (repli_index_choice_encode_request(f) != BASE_OK || !send_to_member(f, at, false))
         repli_index_choice_apply_counts(f, NULL);
     else
-        repli_timer_arm_after(f->repl, &f->speculation, repli_slow_threshold_ns(left_ns));
+        repli_timer_arm_after(f->repl, &f->speculation, repli_slow_threshold_ns(f->repl, left_ns));
 }
 
 /* Enters phase FIRST once the index counts have arrived, failed or taken too long. */

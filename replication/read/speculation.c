@@ -15,12 +15,13 @@ static uint64_t parse_delay(const struct repl *repl, const char *text, uint64_t 
     if (end == text || !(number >= 0))
         return UINT64_MAX;
     if (base_slice_equal_nocase(unit, BASE_SLICE_LIT("ms")))
-        return number < 1e9 ? (uint64_t)(number * 1e6) : UINT64_MAX;
+        return number < 1e9 ? repli_stretch_for_load(repl, (uint64_t)(number * 1e6), timeout_ns / 2)
+                            : UINT64_MAX;
     if (!base_slice_equal_nocase(unit, BASE_SLICE_LIT("p")) &&
         !base_slice_equal_nocase(unit, BASE_SLICE_LIT("percentile")))
         return UINT64_MAX;
     uint64_t ns = number < 100 ? repli_snitch_percentile_ns(repl, number / 100) : UINT64_MAX;
-    return ns ? ns : repli_slow_threshold_ns(timeout_ns); /* no latency samples yet */
+    return ns ? ns : repli_slow_threshold_ns(repl, timeout_ns); /* no latency samples yet */
 }
 
 uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_slice option,

@@ -388,7 +388,8 @@ void repli_survey_start(struct repli_survey *s, uint64_t deadline_ns)
     s->pending = s->nodes.count + 1; /* a fetch that completes at once must not end the survey */
     for (size_t i = 0; i < s->nodes.member_count; i++)
         if (s->nodes.fetches[i])
-            read_node(s, s->nodes.fetches[i], now + repli_slow_threshold_ns(deadline_ns - now));
+            read_node(s, s->nodes.fetches[i],
+                      now + repli_slow_threshold_ns(s->repl, deadline_ns - now));
     if (--s->pending == 0)
         finish(s);
 }

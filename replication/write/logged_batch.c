@@ -133,7 +133,7 @@ static void add_endpoint(struct repl *repl, struct repli_logged_batch *batch)
         endpoint->call.extended = on_call_extended;
         repli_call_start(repl, &endpoint->call, repli_member_peer(repl, (size_t)member),
                          REPL_LANE_POINT, REPL_VERB_BATCH, base_buf_view(&batch->body), left);
-        repli_timer_arm_after(repl, &batch->speculation, repli_slow_threshold_ns(left));
+        repli_timer_arm_after(repl, &batch->speculation, repli_slow_threshold_ns(repl, left));
         return;
     }
     const bool was_starting = batch->is_starting;

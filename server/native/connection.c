@@ -74,7 +74,8 @@ struct net_stream *serveri_conn_accept(void *ctx, const struct net_stream_peer *
     conn->stream.ready = serveri_conn_handle_io;
     conn->port = peer->port;
     conn->opened_ns = net_loop_now(native->loop).ns;
-    conn->typical_response_size = POOLED_BUFFER_MAX; /* initial estimate */
+    TAILQ_INIT(&conn->queued);
+    TAILQ_INIT(&conn->held);
 
     node_client_init_on_loop(&conn->client, native->node);
     conn->reader.may_read = serveri_conn_may_read;
@@ -164,7 +165,10 @@ void serveri_conn_close(struct serveri_native_conn *conn)
     cql_wire_out_fini(&conn->out);
     base_buf_fini(&conn->unread);
 
+    if (conn->login)
+        conn->login->is_abandoned = true;
     node_relay_on_disconnect(native->node, (uintptr_t)conn);
+    serveri_queue_abandon(conn);
     serveri_requests_abandon(conn);
     serveri_conn_release(conn);
 }
@@ -351,7 +355,7 @@ void serveri_conn_flush(struct serveri_native_conn *conn)
 
     bool ok = cql_wire_flush(&conn->out) == BASE_OK && write_some(conn);
     size_t left = buf->len - conn->sent;
-    if (!ok || (left == 0 && conn->closing && LIST_EMPTY(&conn->requests) && !conn->login)) {
+    if (!ok || (left == 0 && conn->closing && serveri_conn_is_idle(conn) && !conn->login)) {
         serveri_conn_close(conn);
         return;
     }
@@ -365,6 +369,7 @@ void serveri_conn_flush(struct serveri_native_conn *conn)
 
     set_write_deadline(conn, left);
     charge_output(conn);
+    serveri_queue_resume(conn);
     if (conn->is_paused)
         serveri_limits_recheck(conn);
     serveri_conn_update_events(conn);

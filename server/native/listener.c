@@ -160,9 +160,10 @@ static bool has_timed_out(const struct serveri_native_conn *c, uint64_t now, uin
         return true;
     if (is_stalled(c, SERVERI_POOL_REQUESTS, now) || is_stalled(c, SERVERI_POOL_RESPONSES, now))
         return true;
-    if (c->closing && LIST_EMPTY(&c->requests) && now - last > STARTUP_NS)
+    if (c->closing && serveri_conn_is_idle(c) && now - last > STARTUP_NS)
         return true;
-    return idle_ns && !c->request_count && !waits && !c->write_deadline_ns && now - last > idle_ns;
+    return idle_ns && serveri_conn_is_idle(c) && !waits && !c->write_deadline_ns &&
+           now - last > idle_ns;
 }
 
 static void close_timed_out_conns(struct net_timer *timer)

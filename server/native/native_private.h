@@ -4,6 +4,7 @@
  *   connection.c  lifetime of a connection, buffering and writing of responses
  *   receive.c     reading and dispatching of messages
  *   limits.c      memory accounting and backpressure
+ *   queue.c       overload control of the messages that read or write data
  *   startup.c     handshake: OPTIONS, STARTUP, AUTH_RESPONSE, REGISTER
  *   request.c     QUERY, EXECUTE, BATCH
  *   prepare.c     PREPARE
@@ -28,6 +29,7 @@
 #include "net/byte_stream.h"
 #include "net/pending.h"
 #include "node/query/statements.h"
+#include "replication/replication.h"
 
 struct net_loop;
 struct net_stream_server;
@@ -126,7 +128,8 @@ struct serveri_native_request {
     int16_t stream; /* the protocol's stream id, echoed in the response */
     uint8_t opcode;
     uint64_t began_ns;
-    unsigned tries; /* retries after a concurrent schema change */
+    struct repl_permit permit; /* empty if the message has bypassed queue.c */
+    unsigned tries;            /* retries after a concurrent schema change */
     /* bytes charged to the request pool and to the response pool */
     size_t charged_bytes, response_charged_bytes;
     size_t arena_at_start;              /* bytes of `arena` that do not count as a result */
@@ -310,8 +313,12 @@ struct serveri_native_conn {
      * stalled. Each byte that is transferred postpones it (serveri_conn_record_transfer()). */
     uint64_t stalls_ns[SERVERI_POOLS];
     LIST_HEAD(, serveri_native_request) requests;
-    uint32_t request_count;         /* requests in progress */
-    uint32_t typical_response_size; /* moving average of the response size in bytes */
+    /* The messages that wait for a permit, and those that wait for the client to read (queue.c). */
+    TAILQ_HEAD(, serveri_queued) queued, held;
+    /* The next `backlog_bytes` of the socket, and all of `unread`, had arrived at `backlog_ns`.
+     * That is 0 if no time is known. */
+    size_t backlog_bytes;
+    uint64_t backlog_ns;
     uint64_t requests_total;
     uint64_t offload_turn; /* fair queueing state for node/cluster/offload.h */
     struct serveri_prepared_known known_prepared;
@@ -341,6 +348,11 @@ void serveri_conn_respond(struct serveri_native_conn *conn, enum cql_opcode opco
 void serveri_conn_push_event(struct serveri_native_conn *conn, struct base_slice event);
 /* Accounts for new output in conn->out and schedules a flush at the end of the loop iteration. */
 void serveri_conn_schedule_flush(struct serveri_native_conn *conn);
+/* Returns true if every message that the connection has taken has had its response. */
+static inline bool serveri_conn_is_idle(const struct serveri_native_conn *conn)
+{
+    return LIST_EMPTY(&conn->requests) && TAILQ_EMPTY(&conn->queued) && TAILQ_EMPTY(&conn->held);
+}
 /* Closes the socket at once, abandons the requests and drops the socket's reference. */
 void serveri_conn_close(struct serveri_native_conn *conn);
 /* Stops reading, and closes the connection once its responses are written. */
@@ -366,6 +378,8 @@ void serveri_conn_handle_io(struct net_stream *stream, int events);
  * output, its requests in progress and the memory limits. */
 enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_conn *conn,
                                                   size_t need);
+/* Returns true if the client must read responses before the connection may produce more. */
+bool serveri_conn_is_output_blocked(const struct serveri_native_conn *conn);
 /* Processes the buffered messages and resumes reading. */
 void serveri_conn_resume(struct serveri_native_conn *conn);
 /* Queues an OVERLOADED error that reports the current memory usage. */
@@ -376,12 +390,25 @@ void serveri_conn_update_message_limit(struct serveri_native_conn *conn);
 /* Handles a handshake or REGISTER message, and rejects any other message until the connection is
  * ready (startup.c). Returns false if the message is left to serveri_request_handle(). */
 bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_message *message);
+
+/* queue.c */
+/* Starts or queues a message that reads or writes data. Returns false for any other message. */
+bool serveri_queue_submit(struct serveri_native_conn *conn, const struct cql_message *m);
+/* Queues the held messages again, unless the connection's output is still blocked. */
+void serveri_queue_resume(struct serveri_native_conn *conn);
+/* Discards the waiting messages of a closed connection. */
+void serveri_queue_abandon(struct serveri_native_conn *conn);
+
 /* request.c */
 /* A request of at least this many bytes is parsed and evaluated on the offload thread
  * (node/cluster/offload.h). This much CQL text takes one or two milliseconds. */
 #define SERVERI_LONG_REQUEST (16u << 10)
-/* Decodes and starts a QUERY, PREPARE, EXECUTE or BATCH message. */
-void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *message);
+/* Decodes and starts a QUERY, PREPARE, EXECUTE or BATCH message that arrived while the session had
+ * `keyspace`. If a request begins, it takes *permit and leaves it empty. */
+void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *message,
+                            const char *keyspace, struct repl_permit *permit);
+/* Estimates the memory in bytes that the message needs as a request, apart from the overhead. */
+size_t serveri_request_estimate_bytes(const struct cql_message *m);
 /* Creates a request with a copy of the message's body. If out of memory, responds with OVERLOADED
  * and returns NULL. */
 struct serveri_native_request *serveri_request_begin(struct serveri_native_conn *conn,
@@ -389,9 +416,10 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
 /* Releases the request's resources and its reference to the connection. Sends no response. A
  * request that has had no outcome is audited as cancelled. */
 void serveri_request_end(struct serveri_native_request *r);
-/* Sets r->keyspace to the keyspace in the request's options, or else to a copy of the session's, so
+/* Sets r->keyspace to the keyspace in the request's options, or else to a copy of `session`, so
  * that a later USE does not affect the request. */
-BASE_MUST int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err);
+BASE_MUST int serveri_request_set_keyspace(struct serveri_native_request *r, const char *session,
+                                           struct base_err *err);
 /* Handles a PREPARE message and sends the response, now or later (prepare.c). */
 void serveri_prepare_handle(struct serveri_native_conn *conn, const struct cql_message *m);
 /* Handles a decoded QUERY that is a request of node/backend/backend.h: responds now or later, and
@@ -493,8 +521,6 @@ struct serveri_native {
     struct net_hook flush;                   /* flushes them at the end of the loop iteration */
     struct net_timer resume_timer;           /* resumes waiting connections */
     struct net_timer sweep;  /* periodically closes connections that have timed out */
-    uint64_t iteration_ns;   /* start of a loop iteration */
-    size_t iteration_work;   /* work spent on long messages in it */
     uint64_t wait_limit_ns;  /* base timeout of serveri_native_transfer_timeout() */
     struct base_buf receive; /* shared; lent to the connection being read */
     struct base_buf spare_assembly, spare_plain; /* decoder buffers, lent like `receive` */

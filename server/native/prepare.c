@@ -76,7 +76,7 @@ static void offload_prepare(struct serveri_native_request *r)
     if (rc == BASE_OK) {
         r->text = request.text;
         r->options.keyspace = request.keyspace;
-        rc = serveri_request_set_keyspace(r, &err);
+        rc = serveri_request_set_keyspace(r, r->conn->client.keyspace, &err);
     }
 
     if (rc != BASE_OK) {

@@ -3,8 +3,9 @@
  * Invariants:
  *  1. An idle connection has no buffers. Input goes through the listener's shared receive buffer,
  *     and only the unconsumed rest is copied.
- *  2. One loop iteration reads at most RECEIVE_SIZE bytes from a connection and processes about
- *     ITERATION_WORK of messages before it moves on to other connections.
+ *  2. One loop iteration reads at most RECEIVE_SIZE bytes from a connection. Overload control
+ *     limits the time of the messages that it queues (queue.c). After any other message, the
+ *     connection yields if the iteration has already taken ITERATION_NS.
  *  3. A message is processed only if there is capacity for it, and capacity for a long one is
  *     reserved before its bytes are collected (limits.c). Otherwise the message stays buffered and
  *     the socket is not read. A reservation is never enlarged: a message that turns out to need
@@ -15,6 +16,7 @@
 #include "server/native/native_private.h"
 
 #define POLL_NS UINT64_C(500000)
+#define ITERATION_NS UINT64_C(2000000)
 
 enum {
     RECEIVE_SIZE = 64 << 10,
@@ -22,15 +24,6 @@ enum {
     OUT_LOW = 256 << 10,
     SPARE_BUFFER_MAX = 256 << 10,
     UNAUTHENTICATED_MESSAGE_MAX = 128 << 10,
-    /* Limit in bytes on the expected responses to requests in progress. It applies from
-     * FEW_REQUESTS requests on. */
-    EXPECTED_RESPONSE_BYTES_MAX = 2 << 20,
-    FEW_REQUESTS = 8,
-    REQUESTS_PER_CONN_MAX = 16384,
-    ITERATION_WORK = 512, /* in units of estimate_work(); a few milliseconds */
-    /* Messages of this size share one ITERATION_WORK across all connections. Shorter ones count per
-     * connection. */
-    LONG_MESSAGE = 16384
 };
 
 void serveri_conn_update_message_limit(struct serveri_native_conn *conn)
@@ -78,32 +71,21 @@ static bool negotiate_version(struct serveri_native_conn *conn, const struct cql
     return false;
 }
 
-/* Estimates the CPU cost of a message. Parsing CQL text is the expensive part. */
-static size_t estimate_work(const struct cql_message *m)
+/* Passes one decoded message to its handler. Returns true if the connection must then yield
+ * (invariant 2). */
+static bool dispatch_message(struct serveri_native_conn *conn, struct cql_message *m)
 {
-    bool has_text = m->opcode == CQL_OPCODE_QUERY || m->opcode == CQL_OPCODE_PREPARE ||
-                    m->opcode == CQL_OPCODE_BATCH;
-    return (has_text ? 8 : 1) + m->body.len / 1024;
-}
-
-/* Returns true if this loop iteration has used up its budget for long messages. */
-static bool is_work_budget_spent(struct serveri_native *native)
-{
-    uint64_t iteration_ns = net_loop_now(native->loop).ns;
-    if (native->iteration_ns != iteration_ns)
-        native->iteration_work = 0;
-    native->iteration_ns = iteration_ns;
-    return native->iteration_work >= ITERATION_WORK;
-}
-
-/* Passes one decoded message to the handshake or request handler. */
-static void dispatch_message(struct serveri_native_conn *conn, struct cql_message *m)
-{
+    struct serveri_native *native = conn->native;
     if (!conn->in.version && !negotiate_version(conn, m))
-        return;
+        return false;
+
     conn->requests_total++;
-    if (!serveri_startup_handle(conn, m))
-        serveri_request_handle(conn, m);
+    if (!serveri_startup_handle(conn, m)) {
+        if (serveri_queue_submit(conn, m))
+            return false;
+        serveri_request_handle(conn, m, conn->client.keyspace, &(struct repl_permit){0});
+    }
+    return base_clock_mono(native->node->clock).ns > net_loop_now(native->loop).ns + ITERATION_NS;
 }
 
 /* Responds to a framing error and ends the connection, whose input cannot be decoded any
@@ -174,13 +156,39 @@ enum serveri_capacity serveri_conn_check_capacity(const struct serveri_native_co
 
     const size_t unwritten_bytes = conn->out.bytes.len - conn->sent;
     bool waited = conn->waits || conn->is_paused;
-    bool expects_much =
-        conn->request_count >= FEW_REQUESTS &&
-        conn->request_count * (size_t)conn->typical_response_size >= EXPECTED_RESPONSE_BYTES_MAX;
-    if (unwritten_bytes >= (waited ? OUT_LOW : OUT_HIGH) || expects_much ||
-        conn->request_count >= REQUESTS_PER_CONN_MAX)
+    if (unwritten_bytes >= (waited ? OUT_LOW : OUT_HIGH))
         return SERVERI_CAPACITY_CONN_FULL;
     return serveri_limits_check(conn, need);
+}
+
+bool serveri_conn_is_output_blocked(const struct serveri_native_conn *conn)
+{
+    const size_t unwritten_bytes = conn->out.bytes.len - conn->sent;
+    return unwritten_bytes >= OUT_HIGH || (unwritten_bytes && !serveri_limits_can_respond(conn, 1));
+}
+
+/* Notes the age of the socket's input when waiting messages have used up the memory. At full speed
+ * that happens long before they have waited for a second, so their own age would show no overload.
+ * A client that does not read its responses causes its own delay, which does not count. */
+static void date_backlog(struct serveri_native_conn *conn)
+{
+    if (serveri_conn_is_output_blocked(conn)) {
+        conn->backlog_ns = conn->backlog_bytes = 0;
+    } else if (!conn->backlog_ns && !TAILQ_EMPTY(&conn->queued)) {
+        conn->backlog_ns = net_loop_now(conn->native->loop).ns;
+        conn->backlog_bytes = net_stream_count_arrived(&conn->stream);
+    }
+}
+
+/* Accounts for `len` bytes that have been read. TLS makes them fewer than those that had arrived,
+ * so an empty socket also ends the backlog. */
+static void consume_backlog(struct serveri_native_conn *conn, size_t len)
+{
+    if (len > conn->backlog_bytes)
+        conn->backlog_ns = conn->backlog_bytes = 0;
+    else
+        conn->backlog_bytes =
+            net_stream_count_arrived(&conn->stream) ? conn->backlog_bytes - len : 0;
 }
 
 /* Returns true if the connection cannot continue, not even by rejecting its next message. That is
@@ -200,6 +208,7 @@ static void wait_for_capacity(struct serveri_native_conn *conn, enum serveri_cap
     conn->need = need;
     conn->has_turn = false;
     conn->native->stats.paused++;
+    date_backlog(conn);
     if (capacity == SERVERI_CAPACITY_CONN_FULL)
         conn->is_paused = true;
     else
@@ -312,7 +321,8 @@ static void charge_input(struct serveri_native_conn *conn)
  * consumed. */
 static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_slice bytes)
 {
-    size_t at = 0, work = 0;
+    size_t at = 0;
+    bool must_yield = false;
     while (!conn->is_closed && !conn->closing) {
         struct cql_message m;
         struct base_err err;
@@ -332,8 +342,7 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
             wait_for_capacity(conn, capacity, need);
             break;
         }
-        if (pending && (work >= ITERATION_WORK || (need >= LONG_MESSAGE && rest.len > 0 &&
-                                                   is_work_budget_spent(conn->native)))) {
+        if (pending && must_yield) {
             yield_to_others(conn);
             break;
         }
@@ -363,12 +372,9 @@ static size_t dispatch_messages(struct serveri_native_conn *conn, struct base_sl
 
         conn->partial_since_ns = 0;
         serveri_conn_record_transfer(conn, SERVERI_POOL_REQUESTS, SIZE_MAX);
-        work += estimate_work(&m);
-        if (m.body.len >= LONG_MESSAGE) /* its execution is expensive too */
-            conn->native->iteration_work += 4 * estimate_work(&m);
 
         if (step == CQL_WIRE_MESSAGE)
-            dispatch_message(conn, &m);
+            must_yield = dispatch_message(conn, &m);
         else if (step == CQL_WIRE_TOO_BIG && refuses)
             serveri_conn_refuse_overloaded(conn, m.stream);
         else if (step == CQL_WIRE_TOO_BIG)
@@ -529,6 +535,7 @@ static void receive(struct serveri_native_conn *conn)
     }
 
     conn->read_ns = net_loop_now(native->loop).ns;
+    consume_backlog(conn, (size_t)n);
     struct base_slice bytes = base_slice(native->receive.data, (size_t)n);
     bool in_unread = conn->unread.len > 0;
     serveri_conn_record_transfer(conn, SERVERI_POOL_REQUESTS,

@@ -147,14 +147,12 @@ void serveri_request_end(struct serveri_native_request *r)
         r->exec.result.kind == CQL_RESULT_SET_KEYSPACE) /* a USE that ran on a copy of the client */
         memcpy(conn->client.keyspace, r->client->keyspace, sizeof conn->client.keyspace);
 
-    /* Keep a moving average of the result sizes, from which the memory of future responses is
-     * estimated. */
-    conn->typical_response_size -= conn->typical_response_size / 4;
-    conn->typical_response_size += (uint32_t)(r->exec.result.rows.len / 4);
+    /* The results of one class's running requests may take an eighth of the response pool. */
+    r->permit.share =
+        8 * (double)r->exec.result.rows.len / (double)native->limits.max[SERVERI_POOL_RESPONSES];
+    repl_permit_release(native->node->cluster->repl, &r->permit, !conn->is_closed);
     unbind(r);
     LIST_REMOVE(r, link);
-    BASE_ASSERT(conn->request_count > 0);
-    conn->request_count--;
 
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes, 0);
     serveri_limits_charge(conn, SERVERI_POOL_RESPONSES, &r->response_charged_bytes, 0);
@@ -650,6 +648,15 @@ static void on_done(struct cql_exec *exec)
 
 /* Messages. */
 
+/* The memory that a long request needs is known only afterwards. */
+size_t serveri_request_estimate_bytes(const struct cql_message *m)
+{
+    const size_t factor = m->body.len < SERVERI_LONG_REQUEST ? 1
+                          : m->opcode == CQL_OPCODE_EXECUTE  ? VALUES_MEMORY_FACTOR
+                                                             : TEXT_MEMORY_FACTOR;
+    return m->body.len * factor;
+}
+
 struct serveri_native_request *serveri_request_begin(struct serveri_native_conn *conn,
                                                      const struct cql_message *m)
 {
@@ -680,17 +687,11 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->batch = (struct cql_batch_request){0};
     r->charged_bytes = r->response_charged_bytes = 0;
 
-    /* The memory that a long request needs is known only afterwards, so an estimate is charged
-     * now. */
-    size_t memory_factor = m->body.len < SERVERI_LONG_REQUEST ? 1
-                           : m->opcode == CQL_OPCODE_EXECUTE  ? VALUES_MEMORY_FACTOR
-                                                              : TEXT_MEMORY_FACTOR;
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes,
-                          m->body.len * memory_factor + SERVERI_REQUEST_OVERHEAD);
+                          serveri_request_estimate_bytes(m) + SERVERI_REQUEST_OVERHEAD);
     serveri_limits_count_admitted(conn, 1);
     native->stats.requests++;
     LIST_INSERT_HEAD(&conn->requests, r, link);
-    conn->request_count++;
     return r;
 }
 
@@ -723,10 +724,10 @@ static int decode_request(struct serveri_native_request *r, struct base_err *err
     }
 }
 
-int serveri_request_set_keyspace(struct serveri_native_request *r, struct base_err *err)
+int serveri_request_set_keyspace(struct serveri_native_request *r, const char *session,
+                                 struct base_err *err)
 {
     r->keyspace = r->options.keyspace;
-    const char *session = r->conn->client.keyspace;
     if (!r->keyspace.data &&
         base_arena_copy(&r->arena, base_slice_str(session), &r->keyspace) != BASE_OK)
         return base_err_no_memory(err, NULL);
@@ -830,7 +831,8 @@ static int request_sync(struct serveri_native_request *r, struct base_err *err)
     return BASE_OK;
 }
 
-void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *m)
+void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *m,
+                            const char *keyspace, struct repl_permit *permit)
 {
     struct node_span_parent parent;
     bool is_synced, has_parent;
@@ -865,6 +867,8 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     struct serveri_native_request *r = serveri_request_begin(conn, m);
     if (!r)
         return;
+    r->permit = *permit;
+    permit->class = NULL;
 
     rc = decode_request(r, &err);
     const bool is_relayed = base_slice_equal(r->text, BASE_SLICE_LIT(NODE_RELAY_REQUEST));
@@ -875,7 +879,7 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     if (rc == BASE_OK && is_synced)
         rc = request_sync(r, &err);
     if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
-        rc = serveri_request_set_keyspace(r, &err);
+        rc = serveri_request_set_keyspace(r, keyspace, &err);
     if (rc != BASE_OK) {
         serveri_conn_respond_errorf(
             conn, m->stream, rc == BASE_E_INVALID ? CQL_ERROR_PROTOCOL : CQL_ERROR_OVERLOADED, "%s",

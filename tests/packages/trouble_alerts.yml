@@ -176,3 +176,16 @@ tests:
             exp_annotations:
               summary: "Data centre west has missed writes that no hint holds"
               description: Run ringlet repair on each of its nodes.
+  # Node a sheds load for ten minutes, and node b only during a burst.
+  - interval: 1m
+    input_series:
+      - {series: 'ringlet_shed_requests{instance="a", client="10.0.0.9", table="k.t"}', values: '100+100x10'}
+      - {series: 'ringlet_shed_requests{instance="b", client="10.0.0.9", table="k.t"}', values: '_x3 5 stale'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RingletSheddingLoad
+        exp_alerts:
+          - exp_labels: {instance: a, client: 10.0.0.9, table: k.t, severity: warning}
+            exp_annotations:
+              summary: "a is overloaded, and refuses requests of 10.0.0.9 for k.t"
+              description: Reduce the load of that client, or add nodes (reference/node.md, Overload).

@@ -30,6 +30,7 @@ script_tests += \
 	tests/proc/database_network_test \
 	tests/proc/degraded_test \
 	tests/proc/shared_threads_test \
+	tests/proc/shedding_test \
 	tests/proc/deleted_test \
 	tests/proc/drop_dc_test \
 	tests/proc/isolated_dc_test \

@@ -71,6 +71,7 @@ test_helpers += \
 	tests/sim/model.h \
 	tests/sim/stall/checks.c \
 	tests/sim/stall/draw.c \
+	tests/sim/stall/flood.c \
 	tests/sim/stall/requests.c \
 	tests/sim/stall/scenes.c \
 	tests/sim/stall/stall.h \

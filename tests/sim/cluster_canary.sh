@@ -56,4 +56,5 @@ caught read_early 1 20
 caught one_piece 1 4 stall_view
 caught one_queue 1 4 stall_feed
 caught resent 1 4 stall_hints
+caught unlimited 1 4 stall_overload
 exit $status

@@ -30,15 +30,16 @@ enum scene {
     SCENE_STALL_HINTS,
     SCENE_STALL_LINK,
     SCENE_STALL_ROUNDS,
+    SCENE_STALL_OVERLOAD,
     SCENE_STALLS,
     SCENES
 };
 static const char *const scene_names[SCENES] = {
-    "drawn",      "none",         "recover",    "away",          "registers",
-    "left_out",   "regain",       "old_copy",   "drop_dc",       "indexes",
-    "feed",       "power",        "database",   "surveys",       "held_database",
-    "regions",    "stall_faults", "stall_join", "stall_backlog", "stall_view",
-    "stall_feed", "stall_hints",  "stall_link", "stall_rounds",  "stalls"};
+    "drawn",          "none",       "recover",       "away",        "registers",    "left_out",
+    "regain",         "old_copy",   "drop_dc",       "indexes",     "feed",         "power",
+    "database",       "surveys",    "held_database", "regions",     "stall_faults", "stall_join",
+    "stall_backlog",  "stall_view", "stall_feed",    "stall_hints", "stall_link",   "stall_rounds",
+    "stall_overload", "stalls"};
 
 /* Seeds that once failed, each with its bug. A seed yields a different run when the option
  * generator changes, so each bug also has a unit test where possible. */

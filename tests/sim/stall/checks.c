@@ -97,10 +97,8 @@ void st_check_growth(struct st_run *run)
 
 /* Replicas. */
 
-/* Returns whether the node is a replica of the partition and lacks some of its `expected` rows. In
- * a base table, only rows with a state of at least `state` count. */
-static bool lacks_rows(struct st_run *run, struct cluster_node *node, enum st_table which, int key,
-                       int state, unsigned expected)
+bool st_lacks_rows(struct st_run *run, struct cluster_node *node, enum st_table which, int key,
+                   int state, unsigned expected)
 {
     const struct model_table *table = st_get_table(run, which);
     const struct model_merge_options live_only = {
@@ -139,11 +137,11 @@ static const struct st_partition *find_missed(struct st_run *run, struct cluster
     for (size_t i = 0; i < run->partition_count; i++) {
         const struct st_partition *p = &run->partitions[i];
         if (p->table == table && p->acknowledged &&
-            lacks_rows(run, node, table, p->key, p->acknowledged, p->rows))
+            st_lacks_rows(run, node, table, p->key, p->acknowledged, p->rows))
             return p;
         if (p->table == ST_VIEWED && table == ST_VIEW && p->acknowledged &&
             p->acknowledged == p->attempted &&
-            lacks_rows(run, node, table, p->acknowledged, 0, p->rows))
+            st_lacks_rows(run, node, table, p->acknowledged, 0, p->rows))
             return p;
     }
     return NULL;

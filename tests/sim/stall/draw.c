@@ -190,6 +190,17 @@ static void draw_backlog(struct st_options *o, struct rng *rng)
     o->random_writes = 0;
 }
 
+/* Draws links that carry several hundred requests a second. The table has a view in every second
+ * group of four seeds. */
+static void draw_overload(struct st_options *o, struct rng *rng, enum st_kind kind)
+{
+    o->world.link_bytes_s = draw_size(rng, 5, 10) * MBIT;
+    o->flood.kind = kind;
+    o->flood.table = (o->world.seed - 1) / ST_READ % 2 ? ST_VIEWED : ST_PLAIN;
+    o->flood_factor = o->world.seed == 1 ? 5 : (unsigned)draw_size(rng, 3, 12);
+    o->random_writes = 0;
+}
+
 /* Combines the other scenarios, apart from the backlog. */
 static void draw_mixture(struct st_options *o, struct rng *rng)
 {
@@ -248,6 +259,9 @@ void st_draw_options(struct st_options *o, enum scene scene, uint64_t seed)
         break;
     case SCENE_STALL_BACKLOG:
         draw_backlog(o, &rng);
+        break;
+    case SCENE_STALL_OVERLOAD:
+        draw_overload(o, &rng, kind);
         break;
     default:
         draw_mixture(o, &rng);

@@ -338,6 +338,7 @@ static void end_request(struct st_request *r)
         return;
     }
 
+    run->bystander_failures += r->outcome.rc != BASE_OK || !cluster_is_posted(&b->deadline);
     cluster_cancel(w, &b->deadline);
     if (r->outcome.rc != BASE_OK && is_alive && !is_excused(b))
         cluster_fail(w, "a bystander fails after %" PRIu64 " ms: %s",

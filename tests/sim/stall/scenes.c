@@ -488,6 +488,8 @@ static void play(struct st_run *run)
         have_outage(run);
     if (o->has_backlog)
         build_backlog(run);
+    if (o->flood_factor)
+        st_flood(run);
 
     if (o->first.rows)
         follow_plan(run, &o->first);

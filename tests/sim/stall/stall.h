@@ -7,6 +7,7 @@
  * - draw.c: the options of a run, and the bounds that follow from them
  * - requests.c: single requests, and the bystanders
  * - scenes.c: the course of a run
+ * - flood.c: an overload
  * - checks.c: the checks of hints, traffic, queues and replicas */
 #ifndef TESTS_SIM_STALL_STALL_H
 #define TESTS_SIM_STALL_STALL_H
@@ -54,6 +55,8 @@ struct st_options {
     bool fills_feed;             /* the change feed of ST_FED fills up, and nobody consumes it */
     bool has_outage;             /* a member then misses some writes to ST_PLAIN, and returns */
     bool has_backlog;            /* the writes to ST_PLAIN outrun its compaction */
+    struct st_plan flood;        /* the kind and the table of the requests of an overload */
+    unsigned flood_factor;       /* its rate as a multiple of the peak, or 0 for none */
     size_t load_bytes;           /* the data that exists before a node joins */
     uint64_t compaction_bytes_s; /* once that data has been loaded */
 };
@@ -120,6 +123,7 @@ struct st_run {
     bool are_bystanders_stopping;
     uint64_t excused_until_ns; /* until then, the cluster may not have noticed a new fault */
     uint64_t bystander_requests, bystander_slowest_ns;
+    uint64_t bystander_failures; /* while they were excused */
 
     /* The bytes of one copy of all writes so far, with their view updates, and of the largest. */
     uint64_t written_bytes, largest_write_bytes;
@@ -162,6 +166,15 @@ const char *st_describe(const struct st_request *r);
 void st_start_bystanders(struct st_run *run);
 /* Runs the cluster until their last requests have ended. */
 void st_stop_bystanders(struct st_run *run);
+
+/* Overloads the cluster, checks what it achieves meanwhile and afterwards, and stops the
+ * bystanders. (flood.c) */
+void st_flood(struct st_run *run);
+
+/* Returns whether the node is a replica of the partition and lacks some of its `expected` rows. In
+ * a base table, only rows with a state of at least `state` count. (checks.c) */
+bool st_lacks_rows(struct st_run *run, struct cluster_node *node, enum st_table which, int key,
+                   int state, unsigned expected);
 
 /* checks.c. All of these fail the run if their condition does not hold. */
 

@@ -26,6 +26,7 @@ static enum canary {
     RESENT,       /* a batch whose hint finds no space is replayed in full every few seconds */
     WHOLE,        /* only a message that exceeds the limit on messages travels in pieces */
     UNCOVERED,    /* a survey ignores the future replicas of a moving range */
+    UNLIMITED,    /* every request starts at once, whatever the load */
     CANARIES
 } canary;
 
@@ -34,7 +35,7 @@ bool sw_enable_canary(const char *name)
     static const char *const names[CANARIES] = {
         "none",      "replaced",  "pruned",    "merged",       "old_votes",
         "old_rows",  "unchecked", "one_piece", "slow_discard", "one_writer",
-        "one_queue", "resent",    "whole",     "uncovered"};
+        "one_queue", "resent",    "whole",     "uncovered",    "unlimited"};
     for (enum canary n = 0; n < CANARIES; n++) {
         if (strcmp(names[n], name) == 0) {
             canary = n;
@@ -52,6 +53,7 @@ DECLARE_WRAPPER(repli_round_has_equal_rows);
 DECLARE_WRAPPER(repli_rollback_is_suspected);
 DECLARE_WRAPPER(repli_rollback_is_checking);
 DECLARE_WRAPPER(repl_is_rolled_back);
+DECLARE_WRAPPER(repl_ticket_submit);
 DECLARE_WRAPPER(repli_hint_move);
 DECLARE_WRAPPER(repli_batchlog_schedule_replay);
 DECLARE_WRAPPER(repli_write_find_undelivered);
@@ -68,6 +70,14 @@ int __wrap_lsm_table_discard(struct lsm_table *table, const struct lsm_token_ran
 bool __wrap_lsm_write_is_throttled(struct lsm_store *store, struct base_slice group)
 {
     return canary == ONE_WRITER || __real_lsm_write_is_throttled(store, group);
+}
+
+void __wrap_repl_ticket_submit(struct repl *repl, struct repl_ticket *ticket)
+{
+    if (canary == UNLIMITED)
+        ticket->ops->start(ticket);
+    else
+        __real_repl_ticket_submit(repl, ticket);
 }
 
 /* Ringlet 0.7.0 restarted the reads that waited for a pruned value, so the canary spares them. */

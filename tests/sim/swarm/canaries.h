@@ -20,6 +20,7 @@
     TEST_WRAP(repli_batchlog_schedule_replay);                                                     \
     TEST_WRAP(repli_write_find_undelivered);                                                       \
     TEST_WRAP(repli_move_wants_replica);                                                           \
+    TEST_WRAP(repl_ticket_submit);                                                                 \
     TEST_WRAP(repl_is_rolled_back)
 
 /* Enables a canary for the rest of the process. Returns false if none has this name. */

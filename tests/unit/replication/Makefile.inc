@@ -1,6 +1,7 @@
 # The unit tests of replication/.
 c_tests += \
 	tests/unit/replication/core/consistency_test \
+	tests/unit/replication/core/overload_test \
 	tests/unit/replication/core/sync_test \
 	tests/unit/replication/counter/counters_test \
 	tests/unit/replication/gossip/clock_skew_test \

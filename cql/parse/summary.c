@@ -1,0 +1,75 @@
+/* Summaries of statements (cql/cql.h). They come from the lexer alone, so that a node can refuse a
+ * statement for much less than the cost of parsing it. */
+#include "cql/cql.h"
+
+#include "base/checksum.h"
+#include "cql/parse/grammar.h"
+#include "cql/parse/parse.h"
+#include "model/schema/schema.h"
+
+enum { TEXT_LEN_MAX = 2048 /* bytes that are examined */, NAME_LEN_MAX = 256 };
+
+static bool is_data_statement(int kind)
+{
+    return kind == CQLI_TK_SELECT || kind == CQLI_TK_INSERT || kind == CQLI_TK_UPDATE ||
+           kind == CQLI_TK_DELETE || kind == CQLI_TK_BEGIN;
+}
+
+static struct base_slice get_text(struct cqli_token token)
+{
+    return base_slice(token.start, token.len);
+}
+
+struct cql_summary cql_summarize(struct base_slice text)
+{
+    struct cqli_lexer lexer = {text.data,
+                               text.data + (text.len < TEXT_LEN_MAX ? text.len : TEXT_LEN_MAX)};
+    struct cqli_token token = text.len ? cqli_lex(&lexer) : (struct cqli_token){0};
+    struct cql_summary summary = {0};
+    if (!is_data_statement(token.kind))
+        return summary;
+
+    /* The table follows one of three keywords, and may be qualified. */
+    summary.hash = (uint64_t)token.kind;
+    while (token.kind > CQLI_TOKEN_END && token.kind != CQLI_TK_FROM &&
+           token.kind != CQLI_TK_INTO && token.kind != CQLI_TK_UPDATE) {
+        token = cqli_lex(&lexer);
+        summary.hash |= (uint64_t)(token.kind == CQLI_TK_LP) << 16; /* it may aggregate */
+    }
+    summary.table = get_text(cqli_lex(&lexer));
+    if ((token = cqli_lex(&lexer)).kind == CQLI_TK_DOT) {
+        summary.keyspace = summary.table;
+        summary.table = get_text(cqli_lex(&lexer));
+        token = cqli_lex(&lexer);
+    }
+
+    /* The first column of a WHERE tells a scan, a lookup by index and a read by key apart. */
+    const struct base_slice parts[] = {summary.keyspace, summary.table,
+                                       token.kind == CQLI_TK_WHERE ? get_text(cqli_lex(&lexer))
+                                                                   : (struct base_slice){0}};
+    for (size_t i = 0; i < BASE_COUNT(parts); i++)
+        summary.hash = summary.hash * 31 + base_checksum(parts[i].data, parts[i].len);
+    return summary;
+}
+
+/* Returns the name that a token spells, possibly in `buffer`. A table's name contains no quote. */
+static struct base_slice get_name(struct base_slice token, uint8_t buffer[NAME_LEN_MAX])
+{
+    if (token.len > 2 && token.data[0] == '"')
+        return base_slice(token.data + 1, token.len - 2);
+
+    size_t len = 0;
+    for (; len < token.len && len < NAME_LEN_MAX; len++)
+        buffer[len] = token.data[len] | (token.data[len] >= 'A' && token.data[len] <= 'Z' ? 32 : 0);
+    return base_slice(buffer, len);
+}
+
+const struct model_table *cql_summary_find_table(const struct cql_summary *summary,
+                                                 const struct model_schema *schema,
+                                                 struct base_slice keyspace)
+{
+    uint8_t buffers[2][NAME_LEN_MAX];
+    return model_schema_table(
+        schema, summary->keyspace.len ? get_name(summary->keyspace, buffers[0]) : keyspace,
+        get_name(summary->table, buffers[1]));
+}

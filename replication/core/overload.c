@@ -1,0 +1,521 @@
+/* Overload control (overload.h): adaptive concurrency limits, a time slice, and a fair queue.
+ *
+ * Waiting tickets form a tree. Its levels are the classes, their clients and their connections, and
+ * each level is served round-robin. A queue is in the tree only while it has tickets below it.
+ *
+ * A request that runs entirely on the loop is never concurrent with another, so no limit would hold
+ * it back. Requests therefore start for at most SLICE_NS in one iteration of the loop. The loop
+ * then reads its sockets again, so that the backlog is here, where its age is known.
+ *
+ * Invariants:
+ *  1. A ticket never passes a waiting ticket of its class.
+ *  2. While a ticket waits, the timer is armed for at most TICK_NS.
+ *  3. A class that is neither running nor waiting is idle. At most IDLE_MAX of those are kept. */
+#include "replication/core/overload.h"
+
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/health/degraded.h"
+#include "model/schema/schema.h"
+#include "replication/core/core.h"
+#include "replication/core/subsystem.h"
+
+#define SLICE_NS UINT64_C(2000000)
+#define TICK_NS UINT64_C(25000000)
+#define TARGET_NS UINT64_C(125000000)
+#define WAIT_NS UINT64_C(1000000000)         /* the least for which a burst may wait */
+#define SHEDDING_WAIT_NS UINT64_C(100000000) /* after a refusal, until the queue is empty */
+#define PROBE_NS UINT64_C(100000000)         /* see may_start() */
+#define REPORT_NS UINT64_C(30000000000)
+enum { LIMIT_MIN = 4, LIMIT_INITIAL = 16, LIMIT_SMALL = 64, IDLE_MAX = 256 };
+enum { REQUEST_BYTES = 8192 }; /* the memory of a small request, including that of its client */
+
+TAILQ_HEAD(queue_list, repli_ticket_queue);
+
+struct repli_ticket_queue {
+    struct base_hash_entry by_key;
+    struct repli_ticket_queue *parent;
+    uint64_t key;
+    TAILQ_ENTRY(repli_ticket_queue) link; /* in parent->children, or in the idle classes */
+    struct queue_list children;
+    /* Only a connection's queue uses the other members. */
+    TAILQ_HEAD(, repl_ticket) tickets;
+    LIST_ENTRY(repli_ticket_queue) connection_link;
+    bool is_shedding; /* it has refused a ticket, and has not been empty since */
+};
+
+struct repli_request_class {
+    struct repli_ticket_queue queue;
+    double limit;
+    size_t running;
+    uint64_t average_ns;  /* a moving average of the latency */
+    double average_share; /* likewise of repl_permit.share */
+    uint64_t started_ns;  /* when its latest request started */
+};
+
+struct repli_overload {
+    struct base_hash_table queues;  /* all but the root, by their parent and key */
+    struct repli_ticket_queue root; /* its children are the classes that have tickets */
+    LIST_HEAD(, repli_ticket_queue) connections;
+    struct queue_list idle; /* the least recently used comes first */
+    size_t idle_count, running;
+    uint64_t slice_used_ns, next_tick_ns;
+    struct repli_timer timer;
+    struct repl_shed shed[REPL_SHED_MAX];
+};
+
+static uint64_t read_clock(const struct repl *repl)
+{
+    return base_clock_mono(repl->ports.precise_clock ? repl->ports.precise_clock
+                                                     : repl->ports.clock)
+        .ns;
+}
+
+static struct repli_request_class *class_of(struct repli_ticket_queue *queue)
+{
+    return BASE_CONTAINER(queue, struct repli_request_class, queue);
+}
+
+/* Makes the timer fire within `after_ns`. After 1 ns, it fires in the loop's next iteration. */
+static void wake_within(struct repl *repl, uint64_t after_ns)
+{
+    struct repli_timer *timer = &repl->overload->timer;
+
+    repli_event_begin(repl);
+    if (!repli_timer_is_armed(timer) || timer->entry.due_ns > repli_now(repl) + after_ns)
+        repli_timer_arm_after(repl, timer, after_ns);
+    repli_event_end(repl);
+}
+
+/* The tree. */
+
+/* Returns the child of `parent` with `key`, or creates one of `size` bytes that is in no list.
+ * Returns NULL if memory is exhausted. */
+static struct repli_ticket_queue *
+find_queue(struct repli_overload *o, struct repli_ticket_queue *parent, uint64_t key, size_t size)
+{
+    const uint64_t hash = parent->by_key.hash * 31 + key;
+    BASE_HASH_FOREACH_MATCH (struct repli_ticket_queue, queue, &o->queues, hash, by_key)
+        if (queue->parent == parent && queue->key == key)
+            return queue;
+
+    struct repli_ticket_queue *queue = calloc(1, size);
+    if (!queue)
+        return NULL;
+
+    queue->parent = parent;
+    queue->key = key;
+    TAILQ_INIT(&queue->children);
+    TAILQ_INIT(&queue->tickets);
+    base_hash_insert(&o->queues, &queue->by_key, hash);
+    return queue;
+}
+
+static void free_queue(struct repli_overload *o, struct repli_ticket_queue *queue)
+{
+    base_hash_remove(&o->queues, &queue->by_key);
+    free(queue);
+}
+
+static bool is_empty(const struct repli_ticket_queue *queue)
+{
+    return TAILQ_EMPTY(&queue->children) && TAILQ_EMPTY(&queue->tickets);
+}
+
+/* Returns the ticket's class, which then is not among the idle ones, or NULL without memory. */
+static struct repli_request_class *acquire_class(struct repli_overload *o, uint64_t key)
+{
+    struct repli_ticket_queue *queue =
+        find_queue(o, &o->root, key, sizeof(struct repli_request_class));
+    if (!queue)
+        return NULL;
+
+    struct repli_request_class *class = class_of(queue);
+    if (class->limit < LIMIT_MIN) {
+        class->limit = LIMIT_INITIAL;
+    } else if (!class->running && is_empty(queue)) {
+        TAILQ_REMOVE(&o->idle, queue, link);
+        o->idle_count--;
+    }
+    return class;
+}
+
+/* Adds the class to the idle ones if it has no requests (invariant 3). */
+static void release_class(struct repli_overload *o, struct repli_request_class *class)
+{
+    if (class->running || !is_empty(&class->queue))
+        return;
+
+    TAILQ_INSERT_TAIL(&o->idle, &class->queue, link);
+    if (++o->idle_count <= IDLE_MAX)
+        return;
+
+    struct repli_ticket_queue *oldest = TAILQ_FIRST(&o->idle);
+    TAILQ_REMOVE(&o->idle, oldest, link);
+    o->idle_count--;
+    free_queue(o, oldest);
+}
+
+/* Takes the ticket from the tree, together with the queues that become empty. Returns its class,
+ * which the caller must start it in, or release. */
+static struct repli_request_class *dequeue(struct repli_overload *o, struct repl_ticket *ticket)
+{
+    struct repli_ticket_queue *queue = ticket->queue;
+    struct repli_request_class *class = class_of(queue->parent->parent);
+
+    TAILQ_REMOVE(&queue->tickets, ticket, link);
+    ticket->queue = NULL;
+    if (is_empty(queue))
+        LIST_REMOVE(queue, connection_link);
+
+    for (struct repli_ticket_queue *parent; queue != &o->root && is_empty(queue); queue = parent) {
+        parent = queue->parent;
+        TAILQ_REMOVE(&parent->children, queue, link);
+        if (queue != &class->queue)
+            free_queue(o, queue);
+    }
+    return class;
+}
+
+/* Returns the first child of `queue`, and moves it to the back. */
+static struct repli_ticket_queue *rotate(struct repli_ticket_queue *queue)
+{
+    struct repli_ticket_queue *first = TAILQ_FIRST(&queue->children);
+    TAILQ_REMOVE(&queue->children, first, link);
+    TAILQ_INSERT_TAIL(&queue->children, first, link);
+    return first;
+}
+
+/* Starting requests. */
+
+/* Returns whether the limits allow the class another request. */
+static bool may_start(const struct repl *repl, const struct repli_request_class *class,
+                      uint64_t now_ns)
+{
+    const uint64_t bytes_max = repl->config.requests_max_bytes;
+    const double running = (double)class->running;
+
+    /* All running requests may be stuck on one partition. Another one, which probably concerns
+     * another partition, then probes whether the class is really overloaded. */
+    if (now_ns > class->started_ns + PROBE_NS)
+        return running < 2 * class->limit;
+
+    /* Waiting here is better than the refusal that repli_admit() would give a burst. */
+    const bool has_memory =
+        running * class->average_share < 1 && repl->overload->running < bytes_max / REQUEST_BYTES &&
+        repl->stats.requests_in_flight_bytes - repl->large_request_bytes < bytes_max / 4 * 3;
+    return running < (has_memory ? class->limit : LIMIT_MIN);
+}
+
+static void start(struct repl *repl, struct repli_request_class *class, struct repl_ticket *ticket,
+                  uint64_t now_ns)
+{
+    struct repli_overload *o = repl->overload;
+
+    o->running++;
+    class->running++;
+    class->started_ns = now_ns;
+    ticket->permit = (struct repl_permit){.class = class, .started_ns = now_ns};
+    ticket->ops->start(ticket);
+
+    o->slice_used_ns += read_clock(repl) - now_ns;
+    if (o->slice_used_ns >= SLICE_NS)
+        wake_within(repl, 1);
+}
+
+/* Starts one request of each class in turn, until the slice is used or no class may start one. */
+static void start_waiting(struct repl *repl)
+{
+    struct repli_overload *o = repl->overload;
+    const struct repli_ticket_queue *first_blocked = NULL;
+
+    while (o->slice_used_ns < SLICE_NS && TAILQ_FIRST(&o->root.children) != first_blocked) {
+        struct repli_ticket_queue *queue = rotate(&o->root);
+        const uint64_t now_ns = read_clock(repl);
+        if (!may_start(repl, class_of(queue), now_ns)) {
+            first_blocked = first_blocked ? first_blocked : queue;
+            continue;
+        }
+
+        struct repl_ticket *ticket = TAILQ_FIRST(&rotate(rotate(queue))->tickets);
+        first_blocked = NULL;
+        start(repl, dequeue(o, ticket), ticket, now_ns);
+    }
+}
+
+bool repl_ticket_try_start(struct repl *repl, struct repl_ticket *ticket)
+{
+    struct repli_overload *o = repl->overload;
+    struct repli_request_class *class =
+        o->slice_used_ns < SLICE_NS ? acquire_class(o, ticket->class) : NULL;
+    if (!class || !is_empty(&class->queue)) /* invariant 1 */
+        return false;
+
+    /* A class without requests may always start one, so a failure leaves no class idle. */
+    const uint64_t now_ns = read_clock(repl);
+    if (!may_start(repl, class, now_ns))
+        return false;
+
+    start(repl, class, ticket, now_ns);
+    return true;
+}
+
+void repl_ticket_enqueue(struct repl *repl, struct repl_ticket *ticket)
+{
+    struct repli_overload *o = repl->overload;
+    struct repli_request_class *class = acquire_class(o, ticket->class);
+    struct repli_ticket_queue *client =
+        class ? find_queue(o, &class->queue, ticket->client, sizeof *client) : NULL;
+    struct repli_ticket_queue *connection =
+        client ? find_queue(o, client, ticket->connection, sizeof *connection) : NULL;
+    BASE_ASSERT(!ticket->queue);
+
+    if (!connection) {
+        if (client && is_empty(client))
+            free_queue(o, client);
+        if (class)
+            release_class(o, class);
+        ticket->ops->refuse(ticket);
+        return;
+    }
+
+    /* Link the empty queues from the top, while is_empty() still identifies them. */
+    struct repli_ticket_queue *path[] = {&class->queue, client, connection};
+    for (size_t i = 0; i < BASE_COUNT(path); i++)
+        if (is_empty(path[i]))
+            TAILQ_INSERT_TAIL(&path[i]->parent->children, path[i], link);
+    if (is_empty(connection))
+        LIST_INSERT_HEAD(&o->connections, connection, connection_link);
+
+    TAILQ_INSERT_TAIL(&connection->tickets, ticket, link);
+    ticket->queue = connection;
+    if (!ticket->arrived_ns)
+        ticket->arrived_ns = read_clock(repl);
+    if (!repli_timer_is_armed(&o->timer))
+        wake_within(repl, 1);
+}
+
+void repl_ticket_submit(struct repl *repl, struct repl_ticket *ticket)
+{
+    if (!repl_ticket_try_start(repl, ticket))
+        repl_ticket_enqueue(repl, ticket);
+}
+
+void repl_ticket_cancel(struct repl *repl, struct repl_ticket *ticket)
+{
+    if (ticket->queue)
+        release_class(repl->overload, dequeue(repl->overload, ticket));
+}
+
+/* The limit. */
+
+/* Returns the latency in nanoseconds at which the limit of the class neither grows nor shrinks. It
+ * is TARGET_NS for a large limit, and about six times that for the smallest. A heavy class thus
+ * yields first, and keeps the delay below the target of a light one, as in Google's Swift. The
+ * round trips to distant members do not count as delay. */
+static double get_target_ns(const struct repl *repl, const struct repli_request_class *class)
+{
+    const double lightness = 2 * LIMIT_MIN / (2 * LIMIT_MIN + class->limit);
+    return (double)(repl->config.lease_scale * TARGET_NS) * (1 + 7 * lightness) +
+           3 * (double)repl->round_trip_ns;
+}
+
+/* Changes the limit by target / latency - 1, so that one round of requests multiplies it by target
+ * / latency. For example, 100 requests that take twice the target leave a limit of 50. */
+static void adjust_limit(const struct repl *repl, struct repli_request_class *class,
+                         uint64_t latency_ns)
+{
+    const double running = (double)class->running, step_max = class->limit < LIMIT_SMALL ? 3 : 1;
+    class->average_ns += latency_ns / 8 - class->average_ns / 8;
+
+    /* Only a limit that is in use has been tested. A limit that is not may still grow while that
+     * many requests would meet the target even if they ran one after another. */
+    const double target_ns = get_target_ns(repl, class),
+                 step = fmin(target_ns / (double)(latency_ns + 1) - 1, step_max),
+                 tested = fmax(2 * running, target_ns / (double)(class->average_ns + 1));
+    if (step < 0)
+        class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step, LIMIT_MIN);
+    else if (class->limit < tested)
+        class->limit += step;
+}
+
+void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has_run)
+{
+    struct repli_request_class *class = permit->class;
+    if (!class)
+        return;
+
+    struct repli_overload *o = repl->overload;
+    BASE_ASSERT(class->running > 0 && o->running > 0);
+    if (has_run) {
+        adjust_limit(repl, class, read_clock(repl) - permit->started_ns);
+        class->average_share += (permit->share - class->average_share) / 8;
+    }
+
+    permit->class = NULL;
+    o->running--;
+    class->running--;
+    release_class(o, class);
+    if (!TAILQ_EMPTY(&o->root.children))
+        wake_within(repl, 1);
+}
+
+/* Shedding. */
+
+static bool is_recent(const struct repl_shed *shed, uint64_t now_ns)
+{
+    return shed->count && now_ns < shed->last_ns + REPORT_NS;
+}
+
+/* Returns the entry for the ticket's client and table. A new one replaces the smallest. */
+static struct repl_shed *find_shed(struct repl *repl, const struct repl_ticket *ticket)
+{
+    struct repl_shed wanted = {0}, *all = repl->overload->shed, *smallest = all;
+    ticket->ops->describe(ticket, &wanted);
+
+    for (struct repl_shed *shed = all; shed < all + REPL_SHED_MAX; shed++) {
+        if (!is_recent(shed, repli_now(repl)))
+            shed->count = 0;
+        if (strcmp(shed->client, wanted.client) == 0 && strcmp(shed->table, wanted.table) == 0)
+            return shed;
+        smallest = shed->count < smallest->count ? shed : smallest;
+    }
+
+    *smallest = wanted;
+    return smallest;
+}
+
+/* Returns how long a ticket may wait. A class of a few slow requests gets the time for one of them,
+ * because no permit may become free any sooner. */
+static uint64_t get_wait_max_ns(const struct repl *repl, const struct repl_ticket *ticket)
+{
+    const struct repli_request_class *class = class_of(ticket->queue->parent->parent);
+    const uint64_t burst_ns = repl->config.lease_scale * WAIT_NS + 3 * repl->round_trip_ns;
+
+    /* The newest ticket is spared, so that a pause of the loop does not empty the queue. */
+    if (ticket->queue->is_shedding && TAILQ_NEXT(ticket, link))
+        return SHEDDING_WAIT_NS;
+    return class->limit <= LIMIT_INITIAL && class->average_ns > burst_ns ? class->average_ns
+                                                                         : burst_ns;
+}
+
+/* Refuses the tickets of a connection that have waited too long. This may free the queue. */
+static void shed_old(struct repl *repl, struct repli_ticket_queue *connection)
+{
+    struct repl_shed *shed = NULL;
+
+    for (struct repl_ticket *ticket = TAILQ_FIRST(&connection->tickets), *next;
+         ticket &&
+         (repl->closing || ticket->arrived_ns + get_wait_max_ns(repl, ticket) < repli_now(repl));
+         ticket = next) {
+        next = TAILQ_NEXT(ticket, link);
+        connection->is_shedding = true;
+        shed = shed ? shed : find_shed(repl, ticket);
+        shed->count++;
+        shed->last_ns = repli_now(repl);
+        repl->stats.requests_shed++;
+
+        repl_ticket_cancel(repl, ticket);
+        ticket->ops->refuse(ticket);
+    }
+}
+
+static void on_timer(struct repl *repl, struct repli_timer *timer)
+{
+    struct repli_overload *o = BASE_CONTAINER(timer, struct repli_overload, timer);
+    o->slice_used_ns = 0;
+
+    if (repli_now(repl) >= o->next_tick_ns) {
+        o->next_tick_ns = repli_now(repl) + TICK_NS;
+        for (struct repli_ticket_queue *queue = LIST_FIRST(&o->connections), *next; queue;
+             queue = next) {
+            next = LIST_NEXT(queue, connection_link);
+            shed_old(repl, queue);
+        }
+    }
+
+    start_waiting(repl);
+    if (!TAILQ_EMPTY(&o->root.children))
+        wake_within(repl, TICK_NS); /* invariant 2 */
+}
+
+/* Reports. */
+
+void repl_shed_set_table(const struct repl *repl, struct base_uuid table_id, struct repl_shed *out)
+{
+    const struct model_table *table = model_schema_table_by_id(repl->schema, table_id);
+    if (table)
+        snprintf(out->table, sizeof out->table, "%.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+                 BASE_SLICE_ARG(table->name));
+}
+
+static int compare_counts(const void *a, const void *b)
+{
+    const struct repl_shed *x = a, *y = b;
+    return (x->count < y->count) - (x->count > y->count);
+}
+
+size_t repl_list_shed(const struct repl *repl, struct repl_shed out[REPL_SHED_MAX])
+{
+    const uint64_t now_ns = read_clock(repl);
+    size_t count = 0;
+
+    for (size_t i = 0; i < REPL_SHED_MAX; i++)
+        if (is_recent(&repl->overload->shed[i], now_ns))
+            out[count++] = repl->overload->shed[i];
+    qsort(out, count, sizeof *out, compare_counts);
+    return count;
+}
+
+static void report_shedding(const struct repl *repl, struct base_degraded *report)
+{
+    struct repl_shed shed[REPL_SHED_MAX];
+    const size_t count = repl_list_shed(repl, shed);
+    char text[sizeof report->causes[0]];
+
+    for (size_t i = 0, len = 0; i < count && i < 3 && len < sizeof text; i++)
+        len += (size_t)snprintf(text + len, sizeof text - len, "%s%llu of %s%s%s", i ? ", " : "",
+                                (unsigned long long)shed[i].count, shed[i].client,
+                                shed[i].table[0] ? " for " : "", shed[i].table);
+    if (count)
+        base_degraded_add(report, BASE_DEGRADED_SHEDDING_LOAD,
+                          "requests that could not start in time were refused: %s", text);
+}
+
+/* The subsystem. */
+
+static int overload_open(struct repl *repl, struct base_err *err)
+{
+    struct repli_overload *o = repl->overload = calloc(1, sizeof *o);
+    if (!o)
+        return base_err_no_memory(err, "overload control");
+
+    TAILQ_INIT(&o->root.children);
+    TAILQ_INIT(&o->idle);
+    o->timer.fired = on_timer;
+    return BASE_OK;
+}
+
+static void overload_close(struct repl *repl)
+{
+    struct repli_overload *o = repl->overload;
+    if (!o)
+        return;
+
+    while (!LIST_EMPTY(&o->connections))
+        shed_old(repl, LIST_FIRST(&o->connections));
+
+    BASE_ASSERT(o->running == 0);
+    BASE_HASH_FOREACH (struct repli_ticket_queue, queue, &o->queues, by_key)
+        free(queue);
+    base_hash_fini(&o->queues);
+    repli_timer_disarm(repl, &o->timer);
+    free(o);
+    repl->overload = NULL;
+}
+
+const struct repli_subsystem repli_overload_subsystem = {
+    .open = overload_open, .close = overload_close, .report_degraded = report_shedding};

@@ -1,0 +1,213 @@
+/* Tests overload control (replication/core/overload.h) against a model of a server, in simulated
+ * time. Without it, a node could refuse a burst, let a stuck partition stop its table, or serve a
+ * heavy client before a light one. The scenario stall_overload tests it with real requests. */
+#include "tests/unit/replication/write/write_lib.h"
+
+#include "base/health/degraded.h"
+#include "replication/core/core.h"
+#include "replication/replication.h"
+
+enum { JOBS_MAX = 400000 };
+
+/* A request. It takes `work_ns` of a server that all requests share, and then `delay_ns` more. */
+static struct job {
+    struct repl_ticket ticket;
+    struct cluster_event end;
+    uint64_t work_ns, delay_ns, sent_ns, took_ns;
+    enum { WAITING, RUNNING, DONE, REFUSED } state;
+} * jobs;
+static size_t job_count;
+static uint64_t server_free_ns;
+
+static struct repl *get_repl(void)
+{
+    cluster_node_sync_clock(&w.nodes[0]);
+    return w.nodes[0].repl;
+}
+
+static void end_job(struct cluster_world *world, struct cluster_event *event)
+{
+    struct job *job = BASE_CONTAINER(event, struct job, end);
+    job->state = DONE;
+    job->took_ns = world->now_ns - job->sent_ns;
+    repl_permit_release(get_repl(), &job->ticket.permit, true);
+}
+
+static void start(struct repl_ticket *ticket)
+{
+    struct job *job = BASE_CONTAINER(ticket, struct job, ticket);
+    ck_assert_int_eq(job->state, WAITING);
+
+    job->state = RUNNING;
+    server_free_ns = (server_free_ns > w.now_ns ? server_free_ns : w.now_ns) + job->work_ns;
+    cluster_post(&w, &job->end, NULL, server_free_ns - w.now_ns + job->delay_ns, end_job);
+}
+
+static void refuse(struct repl_ticket *ticket)
+{
+    struct job *job = BASE_CONTAINER(ticket, struct job, ticket);
+    job->state = REFUSED;
+    job->took_ns = w.now_ns - job->sent_ns;
+}
+
+static void describe(const struct repl_ticket *ticket, struct repl_shed *out)
+{
+    snprintf(out->client, sizeof out->client, "client %d", (int)ticket->client);
+    snprintf(out->table, sizeof out->table, "ks.t%d", (int)ticket->class);
+}
+
+static struct job *submit(uint64_t class, uint64_t client, uint64_t connection, uint64_t work_ns,
+                          uint64_t delay_ns)
+{
+    static const struct repl_ticket_ops ops = {start, refuse, describe};
+    BASE_ASSERT(job_count < JOBS_MAX);
+    struct job *job = &jobs[job_count++];
+
+    *job = (struct job){.ticket = {&ops, class, client, connection},
+                        .work_ns = work_ns,
+                        .delay_ns = delay_ns,
+                        .sent_ns = w.now_ns};
+    repl_ticket_submit(get_repl(), &job->ticket);
+    return job;
+}
+
+/* Counts the jobs of a client from the index `first` on that ended in `state` within `max_ns`. */
+static size_t count_jobs(size_t first, uint64_t client, unsigned state, uint64_t max_ns)
+{
+    size_t count = 0;
+    for (const struct job *job = jobs + first; job < jobs + job_count; job++)
+        count += job->ticket.client == client && job->state == state && job->took_ns <= max_ns;
+    return count;
+}
+
+static void tune(struct cluster_options *o)
+{
+    o->has_exact_timers = true;
+}
+
+static void setup(void)
+{
+    jobs = calloc(JOBS_MAX, sizeof *jobs);
+    job_count = server_free_ns = 0;
+    wt_init(&(struct wt_options){.nodes = 1, .rf = 1, .tune = tune, .seed = 1});
+    wt_start_all();
+}
+
+static void teardown(void)
+{
+    cluster_run(&w, 60 * CLUSTER_S);
+    wt_end();
+    free(jobs);
+}
+
+TEST_GROUP(.setup = setup, .teardown = teardown);
+
+TEST(a_burst_of_less_than_a_second_is_served)
+{
+    for (int i = 0; i < 9000; i++)
+        submit(1, 1, 1, CLUSTER_MS / 10, CLUSTER_MS);
+    cluster_run(&w, CLUSTER_S);
+
+    ck_assert_uint_eq(count_jobs(0, 1, DONE, CLUSTER_S), 9000);
+}
+
+/* The server takes 1,000 jobs a second. The heavy client has 100 connections. A light client uses
+ * the same class, and another one a class whose jobs take half a second anyway. */
+TEST(an_overload_keeps_its_throughput_and_spares_light_clients)
+{
+    size_t first = 0;
+    for (unsigned ms = 0; ms < 20000; ms++) {
+        first = ms == 10000 ? job_count : first;
+        for (unsigned i = 0; i < 5; i++)
+            submit(1, 1, (5 * ms + i) % 100, CLUSTER_MS, 0);
+        if (ms % 50 == 0) {
+            submit(1, 2, 0, CLUSTER_MS, 0);
+            submit(2, 3, 0, CLUSTER_MS, 300 * CLUSTER_MS);
+        }
+        cluster_run(&w, CLUSTER_MS);
+    }
+    cluster_run(&w, 2 * CLUSTER_S);
+
+    ck_assert_uint_gt(count_jobs(first, 1, DONE, 600 * CLUSTER_MS), 9000);
+    ck_assert_uint_gt(count_jobs(first, 1, REFUSED, 200 * CLUSTER_MS), 39000);
+    ck_assert_uint_eq(count_jobs(0, 2, DONE, CLUSTER_S), 400);
+    ck_assert_uint_eq(count_jobs(0, 3, DONE, CLUSTER_S), 400);
+}
+
+/* One connection's jobs each wait five seconds for a stalled partition. */
+TEST(stuck_requests_do_not_stop_their_class)
+{
+    for (unsigned ms = 0; ms < 20000; ms += 10) {
+        if (ms % 100 == 0)
+            submit(1, 1, 0, 0, 5 * CLUSTER_S);
+        if (ms >= 2000)
+            submit(1, 2, 0, 0, CLUSTER_MS);
+        cluster_run(&w, 10 * CLUSTER_MS);
+    }
+    cluster_run(&w, CLUSTER_S);
+
+    ck_assert_uint_eq(count_jobs(0, 2, DONE, CLUSTER_S), 1800);
+}
+
+TEST(round_trips_to_another_region_are_no_load)
+{
+    for (unsigned ms = 0; ms < 10000; ms++) {
+        get_repl()->round_trip_ns = 300 * CLUSTER_MS;
+        submit(1, 1, 0, 0, 600 * CLUSTER_MS);
+        if (ms < 5000 && ms % 10) /* The load rises tenfold after five seconds. */
+            repl_ticket_cancel(get_repl(), &jobs[job_count - 1].ticket);
+        cluster_run(&w, CLUSTER_MS);
+    }
+    cluster_run(&w, 3 * CLUSTER_S);
+
+    ck_assert_uint_eq(count_jobs(5000, 1, DONE, 2 * CLUSTER_S), 5000);
+}
+
+/* Each job takes three seconds, of which twelve are in flight at any time. */
+TEST(a_few_slow_requests_wait_for_each_other)
+{
+    struct job *running[12] = {0};
+    for (unsigned step = 0; step < 600; step++) {
+        for (size_t i = 0; i < BASE_COUNT(running); i++)
+            if (!running[i] || running[i]->state >= DONE)
+                running[i] = submit(1, 1, i, 0, 3 * CLUSTER_S);
+        cluster_run(&w, 100 * CLUSTER_MS);
+    }
+
+    ck_assert_uint_eq(count_jobs(0, 1, REFUSED, UINT64_MAX), 0);
+}
+
+TEST(refusals_are_reported_for_a_while)
+{
+    struct repl_shed shed[REPL_SHED_MAX];
+    struct base_degraded report;
+    for (uint64_t client = 1; client <= 20; client++)
+        for (uint64_t i = 0; i < (client == 7 ? 1000 : 50); i++)
+            submit(4, client, 0, 0, 10 * CLUSTER_S);
+    cluster_run(&w, 3 * CLUSTER_S);
+
+    ck_assert_uint_eq(repl_list_shed(get_repl(), shed), REPL_SHED_MAX);
+    ck_assert_uint_eq(shed->count, count_jobs(0, 7, REFUSED, UINT64_MAX));
+    repl_get_degraded(get_repl(), &report);
+    ck_assert(strstr(report.causes[BASE_DEGRADED_SHEDDING_LOAD], " of client 7 for ks.t4, "));
+
+    cluster_run(&w, 31 * CLUSTER_S);
+    repl_get_degraded(get_repl(), &report);
+    ck_assert(!base_degraded_has(report.states, BASE_DEGRADED_SHEDDING_LOAD));
+}
+
+/* Far more classes than the node remembers come and go, and their tickets are cancelled. */
+TEST(cancelled_tickets_get_no_callback)
+{
+    for (uint64_t class = 0; class < 1000; class ++) {
+        for (uint64_t i = 0; i < 24; i++)
+            submit(class, 1, i % 3, 0, CLUSTER_MS);
+        for (size_t i = job_count - 8; i < job_count; i++)
+            repl_ticket_cancel(get_repl(), &jobs[i].ticket);
+        cluster_run(&w, 2 * CLUSTER_MS);
+    }
+    cluster_run(&w, 5 * CLUSTER_S);
+
+    ck_assert_uint_eq(count_jobs(0, 1, DONE, UINT64_MAX), 16000);
+    ck_assert_uint_eq(count_jobs(0, 1, WAITING, UINT64_MAX), 8000);
+}
