@@ -141,6 +141,7 @@ libnode_la_SOURCES = \
 	node/ipc/owner.c \
 	node/ipc/secondary.c \
 	node/ipc/spill.c \
+	node/os/backoff.c \
 	node/os/dirlock.c \
 	node/os/executor.c \
 	node/os/file_cache.c \

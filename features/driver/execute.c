@@ -30,7 +30,7 @@ struct driveri_prepared {
 int driveri_write_outcome(int rc, bool lost, struct base_err *err)
 {
     bool no_response = rc == BASE_E_CLOSED || rc == BASE_E_INTERRUPTED || rc == BASE_E_TIMEOUT;
-    return no_response || (lost && rc == BASE_E_UNAVAILABLE)
+    return no_response || (lost && (rc == BASE_E_UNAVAILABLE || rc == BASE_E_OVERLOADED))
                ? base_err_wrap(err, BASE_E_UNKNOWN, "the write may or may not have taken effect")
                : rc;
 }
@@ -346,6 +346,12 @@ static int await_response(struct driveri_client *f, struct driveri_pooled **conn
     return mark_broken_on_error(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
 }
 
+/* Returns whether a write may have been applied, although driver_retry() repeats it. */
+static bool leaves_doubt(const struct cql_error *error)
+{
+    return error->code == CQL_ERROR_SERVER || error->code == CQL_ERROR_WRITE_TIMEOUT;
+}
+
 int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
                     const struct driveri_statement *s,
                     const struct driveri_request_options *options, struct base_arena *arena,
@@ -353,6 +359,8 @@ int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
 {
     struct driveri_connection_spec wanted = make_connection_spec(s, options);
     wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
+
+    bool may_have_run = false;
 
     for (unsigned retries = 0, unprepared = 0;; retries++) {
         int rc = await_response(f, &conn, s, options, &wanted, arena, reply, err);
@@ -362,6 +370,11 @@ int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
             driveri_note_response(f);
             return end_request(f, conn, rc, reply, err);
         }
+
+        /* Overloaded would promise that nothing was written, whatever an earlier attempt did. */
+        may_have_run |= !options->page_size && leaves_doubt(&reply->error);
+        if (may_have_run && reply->error.code == CQL_ERROR_OVERLOADED)
+            reply->error.code = CQL_ERROR_WRITE_TIMEOUT;
 
         /* A statement that the node has forgotten is prepared again, which does not count as a
          * retry. */
@@ -467,7 +480,7 @@ static int send_groups(struct driveri_pooled *conn, struct base_arena *arena,
 /* The outcome of one attempt to send a batch. */
 struct batch_attempt {
     enum driver_retry next; /* Whether and where to retry after a server error. */
-    bool was_sent, is_unprepared;
+    bool was_sent, is_unprepared, leaves_doubt;
 };
 
 static int send_batch(struct driveri_client *f, struct driveri_connection_spec *wanted,
@@ -505,6 +518,7 @@ static int send_batch(struct driveri_client *f, struct driveri_connection_spec *
 
     if (rc == BASE_OK && reply.is_error) {
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
+        end->leaves_doubt = leaves_doubt(&reply.error);
         end->next =
             driver_retry(&reply.error,
                          !options->once && !driveri_has_non_idempotent(statements, count), retries);
@@ -535,7 +549,7 @@ int driveri_execute_batch(struct driveri_client *f, const struct driveri_stateme
 
         rc = attempt_rc;
         base_err_copy(err, &last);
-        lost |= end.was_sent && rc == BASE_E_CLOSED;
+        lost |= (end.was_sent && rc == BASE_E_CLOSED) || end.leaves_doubt;
         again = (rc == BASE_E_CLOSED && !(lost && once)) || end.is_unprepared ||
                 end.next != DRIVER_RETRY_NONE;
 

@@ -11,6 +11,7 @@
 
 enum {
     TIMEOUT_MS = 10000,
+    OVERLOADED_TIMEOUTS = 3,      /* for which an overloaded cluster is asked again */
     BYTES_PER_MS_MIN = 5,         /* the slowest link on which a request must not time out */
     WINDOW_BYTES = 64 * 1024,     /* of the mutations whose TTLs are computed at one time */
     BATCH_BYTES = 4096,           /* Cassandra warns from 5 KiB */
@@ -134,6 +135,20 @@ static int end_request(struct driver_pipeline *p, int rc, const struct driver_re
     return base_err_set(err, rc, "%s", cause.text);
 }
 
+/* If `rc` is OVERLOADED, waits and returns whether to repeat the request. Afterwards the caller
+ * tries the next host, so the hosts share the time. */
+static bool await_capacity(const struct driver_pipeline *p, int rc, struct node_backoff *backoff,
+                           struct base_err *err)
+{
+    const uint64_t total_ns = OVERLOADED_TIMEOUTS * (uint64_t)get_timeout_ms(p, 0) * 1000000u;
+    if (rc != BASE_E_OVERLOADED ||
+        !node_back_off(backoff, total_ns / p->location->endpoint_count, p->is_interrupted, p->ctx))
+        return false;
+
+    base_err_clear(err);
+    return true;
+}
+
 int driver_pipeline_query(struct driver_pipeline *p, struct base_arena *arena,
                           const struct cql_query *query, struct driver_reply *reply,
                           struct base_err *err)
@@ -144,8 +159,14 @@ int driver_pipeline_query(struct driver_pipeline *p, struct base_arena *arena,
 
     BASE_ASSERT(driver_pipeline_is_open(p));
     p->connection.config.request_timeout_ms = get_timeout_ms(p, size);
-    return end_request(p, driver_query(&p->connection, arena, query, false, reply, err), reply,
-                       err);
+
+    int rc;
+    struct node_backoff backoff = {0};
+    do
+        rc = end_request(p, driver_query(&p->connection, arena, query, false, reply, err), reply,
+                         err);
+    while (await_capacity(p, rc, &backoff, err));
+    return rc;
 }
 
 static int read_state(struct driver_pipeline *p, struct base_arena *arena, struct base_err *err)
@@ -350,8 +371,13 @@ static int send_window(void *ctx, struct driveri_statement *statements, size_t c
     qsort(statements, count, sizeof *statements, compare_statements);
 
     /* An error does not name its row, so each row of a refused batch gets a batch of its own. */
-    BASE_TRY(send_statements(w, count, BATCH_BYTES, err));
-    return send_statements(w, count, 0, err);
+    int rc;
+    struct node_backoff backoff = {0};
+    do
+        if ((rc = send_statements(w, count, BATCH_BYTES, err)) == BASE_OK)
+            rc = send_statements(w, count, 0, err);
+    while (await_capacity(w->pipeline, rc, &backoff, err));
+    return rc;
 }
 
 int driver_pipeline_write(struct driver_pipeline *p, struct model_schema *schema,

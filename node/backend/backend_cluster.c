@@ -389,8 +389,8 @@ static int write_with_retry(struct node_session *session, const struct node_writ
         rc = repeat_write(session, table, spec, began_ns + node->settings.write_request_timeout_ns);
 
     /* Another replica may have applied the write, so no later error may replace UNKNOWN. */
-    for (struct nodei_retries retries = {0}; rc == BASE_E_UNKNOWN && is_partly_refused(session) &&
-                                             nodei_await_retry(session, &retries);)
+    for (struct node_backoff retries = {0}; rc == BASE_E_UNKNOWN && is_partly_refused(session) &&
+                                            nodei_await_retry(session, &retries);)
         if (write_once(session, table, spec, 0, NULL, NULL) == BASE_OK)
             rc = BASE_OK;
 
@@ -663,7 +663,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
                      struct base_err *err)
 {
     struct cluster_pages *p = cluster_pages_of(pages);
-    struct nodei_retries retries = {0};
+    struct node_backoff retries = {0};
 
     for (bool repeats = true; repeats;) {
         submit_reads(p->session);

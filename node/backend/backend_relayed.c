@@ -102,7 +102,7 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, bool wait
                                    .only_sends = !waits,
                                    .response = count > 1 || !waits ? &response
                                                                    : &all[0]->read.responses[0]};
-    struct nodei_retries retries = {0};
+    struct node_backoff retries = {0};
     while (rc == BASE_OK &&
            (rc = session->node->backend->relay(session, &call, err)) == BASE_E_OVERLOADED &&
            waits && nodei_await_retry(session, &retries)) {

@@ -393,7 +393,7 @@ static int run_transaction(struct commit *c, struct base_err *err)
 /* Commits the partitions from c->begin to c->end, with the retries that are safe. */
 static int commit_chunk(struct commit *c, struct base_err *err)
 {
-    struct nodei_retries retries = {0};
+    struct node_backoff retries = {0};
     int rc;
 
     /* After BUSY nothing has been proposed. A load waits longer than the busy timeout. */

@@ -18,8 +18,7 @@
 #include "node/os/host.h"
 #include "node/session/session.h"
 
-#define POLL_NS 10000000L /* an interrupt is noticed after so long; also the first delay */
-#define DELAY_MAX_NS UINT64_C(1000000000)
+#define POLL_NS 10000000L /* an interrupt is noticed after so long */
 #define RETRY_TIMEOUTS 15
 #define STACK_BYTES ((size_t)1 << 20)
 
@@ -54,29 +53,10 @@ static uint64_t get_retry_period_ns(const struct node_session *session)
                : nodei_get_busy_timeout_ns(session);
 }
 
-bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries)
+bool nodei_await_retry(struct node_session *session, struct node_backoff *retries)
 {
-    uint64_t now_ns = base_clock_mono(session->node->clock).ns, random;
-    if (!retries->end_ns)
-        retries->end_ns = now_ns + get_retry_period_ns(session);
-    if (now_ns >= retries->end_ns)
-        return false;
-
-    /* The jitter keeps clients that were refused together from returning together. */
-    if (retries->delay_ns < DELAY_MAX_NS / 2)
-        retries->delay_ns = 2 * retries->delay_ns + POLL_NS;
-    node_random(&random, sizeof random);
-    const uint64_t until_ns = now_ns + retries->delay_ns / 2 + random % retries->delay_ns;
-
-    while (now_ns < until_ns && now_ns < retries->end_ns) {
-        if (nodei_interrupted(session))
-            return false;
-
-        const uint64_t left_ns = until_ns - now_ns;
-        nanosleep(&(struct timespec){.tv_nsec = left_ns < POLL_NS ? (long)left_ns : POLL_NS}, NULL);
-        now_ns = base_clock_mono(session->node->clock).ns;
-    }
-    return true;
+    return node_back_off(retries, get_retry_period_ns(session), session->interrupted,
+                         session->interrupt_ctx);
 }
 
 /* Sends an idempotent write until it succeeds, or fails for another reason than load. The first
@@ -84,7 +64,7 @@ bool nodei_await_retry(struct node_session *session, struct nodei_retries *retri
 static int send_with_retries(struct node_session *session, const struct node_write_request *write,
                              struct base_err *err)
 {
-    struct nodei_retries retries = {0};
+    struct node_backoff retries = {0};
     const int rc = nodei_txn_send(session, write, err);
     int last = rc;
 

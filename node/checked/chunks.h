@@ -6,6 +6,7 @@
 #define NODE_CHECKED_CHUNKS_H
 
 #include "base/bytes.h"
+#include "node/os/host.h"
 
 struct node_session;
 struct node_write_request;
@@ -14,16 +15,11 @@ struct node_write_request;
  * node with little memory has a lower limit, which it enforces over cassandra://. */
 size_t nodei_fit_chunk(const struct node_session *session, size_t size);
 
-/* The repetitions of one chunk or read. Zero it before the first attempt. */
-struct nodei_retries {
-    uint64_t end_ns;   /* the monotonic time after which no attempt begins */
-    uint64_t delay_ns; /* before the latest attempt */
-};
 /* Waits before the next attempt, for a random time that grows to about a second, and returns true.
  * Returns false if the session is interrupted, or has been trying for its busy timeout. A
  * transaction in unlogged mode tries for 15 times write_request_timeout instead, and any other
  * request to a standalone store is not repeated. */
-bool nodei_await_retry(struct node_session *session, struct nodei_retries *retries);
+bool nodei_await_retry(struct node_session *session, struct node_backoff *retries);
 
 /* Like nodei_txn_send(), but repeats an unlogged write that is idempotent while the cluster is
  * overloaded or too slow. If write->may_overlap is set, it may instead return OK at once, and leave

@@ -134,4 +134,16 @@ BASE_MUST int node_owner_fs_remove_tree(const struct node_owner_fs *owner_fs, co
  * suspended. Setting the wall clock does not affect it. */
 int64_t node_get_uptime_us(void);
 
+/* Exponential backoff with jitter, for one request. Zero it before the first attempt. */
+struct node_backoff {
+    uint64_t began_ns; /* monotonic time of the first call of node_back_off() */
+    uint64_t delay_ns; /* the mean of the latest wait */
+};
+
+/* Sleeps before the next attempt and returns true. The time is random, and grows from about 10 ms
+ * to about a second. Returns false instead if `period_ns` have passed since the first call, or as
+ * soon as `is_interrupted(ctx)` holds. That function may be NULL. */
+bool node_back_off(struct node_backoff *backoff, uint64_t period_ns, bool (*is_interrupted)(void *),
+                   void *ctx);
+
 #endif

@@ -43,7 +43,7 @@ int nodei_txn_send(struct node_session *session, const struct node_write_request
     const bool may_repeat = write->spec->logged || write->spec->mutation_count == 1 ||
                             !nodei_is_counter_write(session, write->table, write->spec);
 
-    for (struct nodei_retries retries = {0};;) {
+    for (struct node_backoff retries = {0};;) {
         const struct node_backend *backend = session->node->backend;
         const int rc = backend->write(session, write, err);
         if (rc == BASE_E_OVERLOADED && may_repeat && nodei_await_retry(session, &retries))
@@ -314,7 +314,7 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
                        struct base_err *err)
 {
     BASE_TRY(node_begin_request(session, err));
-    for (struct nodei_retries retries = {0};;) {
+    for (struct node_backoff retries = {0};;) {
         const struct node_backend *backend = session->node->backend;
         BASE_TRY(nodei_backend_wait(backend, session->node, session, err));
         if (!backend->transact)

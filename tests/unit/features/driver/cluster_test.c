@@ -9,6 +9,7 @@
 #include "features/driver/client/cluster.h"
 #include "features/driver/client/probes.h"
 #include "features/driver/client/server_error.h"
+#include "features/driver/driver_private.h"
 #include "tests/lib/ck.h"
 
 static struct driver_cluster cluster;
@@ -231,6 +232,12 @@ static enum driver_retry after(int32_t code, struct cql_outcome outcome, bool is
 {
     const struct cql_error error = {.code = code, .outcome = outcome};
     return driver_retry(&error, is_idempotent, retries);
+}
+
+TEST(a_refusal_after_a_lost_response_promises_nothing)
+{
+    ck_assert_int_eq(driveri_write_outcome(BASE_E_OVERLOADED, false, &err), BASE_E_OVERLOADED);
+    ck_assert_int_eq(driveri_write_outcome(BASE_E_OVERLOADED, true, &err), BASE_E_UNKNOWN);
 }
 
 TEST(errors_are_retried_as_the_drivers_do)
