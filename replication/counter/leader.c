@@ -34,7 +34,6 @@
 #include "ring/members.h"
 
 #define QUEUE_COUNT 256u
-#define UPDATES_MAX 16384u     /* queued or in progress */
 #define ROUND_UPDATES_MAX 256u /* maximum updates in one round */
 #define UPDATE_OVERHEAD_BYTES 2048u
 #define SEEN_MAX 4096u
@@ -497,7 +496,7 @@ void repli_counter_lead(struct repl *repl, struct repli_counter_update *update)
     if (!model_mutation_decode(&in, &m) || base_reader_left(&in) > 0 || !model_mutation_check(&m)) {
         result.rc = BASE_E_CORRUPT;
         result.text = BASE_SLICE_LIT("a counter update must consist of exactly one valid mutation");
-    } else if (leader->count >= UPDATES_MAX || !repli_admit(repl, cost)) {
+    } else if (!repli_admit(repl, cost)) {
         result.rc = BASE_E_OVERLOADED;
         result.text = BASE_SLICE_LIT("too many requests are in flight on this node");
     }

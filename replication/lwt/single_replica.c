@@ -42,7 +42,6 @@
 #include "ring/members.h"
 
 #define QUEUE_COUNT 256u
-#define REQUESTS_MAX 4096u /* queued or in progress */
 #define REQUEST_OVERHEAD_BYTES 2048u
 #define RESULTS_MAX 1024u
 #define RETRY_NS (UINT64_C(5) * 1000000u)
@@ -503,7 +502,7 @@ static int accept_write_if(struct repl *repl, struct repl_inbound *in, struct ba
     struct request *request = NULL;
 
     BASE_TRY(repli_write_check_allowed(repl, false, err));
-    if (repl->lwt->count >= REQUESTS_MAX || !repli_admit(repl, cost))
+    if (!repli_admit(repl, cost))
         return base_err_set(err, BASE_E_OVERLOADED,
                             "too many conditional writes are queued on this node");
 
@@ -818,7 +817,7 @@ static void route_write(struct repl *repl, struct repl_write *write, uint64_t de
         return;
     }
 
-    if (rc == BASE_OK && (repl->lwt->count >= REQUESTS_MAX || !repli_admit(repl, cost)))
+    if (rc == BASE_OK && !repli_admit(repl, cost))
         rc = base_err_set(err, BASE_E_OVERLOADED, REPLI_WRITE_OVERLOADED);
 
     struct client *client = rc == BASE_OK ? new_client(repl, write) : NULL;

@@ -40,7 +40,6 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define PROPOSALS_MAX 16384u
 #define REQUEST_OVERHEAD_BYTES 2048u
 #define STRAGGLER_NS UINT64_C(100000000)
 #define RETRY_NS (UINT64_C(5) * 1000000u)
@@ -901,10 +900,10 @@ static void on_straggler_timer(struct repl *repl, struct repli_timer *timer)
 
 /* Starting a proposal. */
 
-static struct repli_proposal *proposal_new(struct repl *repl, size_t max)
+static struct repli_proposal *proposal_new(struct repl *repl)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    struct repli_proposal *p = subsystem->proposal_count < max ? calloc(1, sizeof *p) : NULL;
+    struct repli_proposal *p = calloc(1, sizeof *p);
     if (!p)
         return NULL;
     p->round.on_response = check_votes;
@@ -934,7 +933,7 @@ void repli_proposal_acquire(struct repl *repl, struct repl_write *write, uint64_
         write->spec.condition.len + write->spec.mutations.len + REQUEST_OVERHEAD_BYTES;
 
     const bool admitted = repli_admit(repl, cost);
-    struct repli_proposal *p = admitted ? proposal_new(repl, PROPOSALS_MAX) : NULL;
+    struct repli_proposal *p = admitted ? proposal_new(repl) : NULL;
     if (!p) {
         if (admitted)
             repli_release_admission(repl, cost);
@@ -980,7 +979,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
             base_uuid_equal(p->round.table_id, *table_id) && base_slice_equal(p->round.pkey, pkey))
             return true;
 
-    p = proposal_new(repl, REPLI_PAXOS_RECOVERIES_MAX);
+    p = repl->paxos->proposal_count < REPLI_PAXOS_RECOVERIES_MAX ? proposal_new(repl) : NULL;
     if (!p)
         return false;
 
