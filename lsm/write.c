@@ -184,20 +184,35 @@ static int fail_memtables_full(struct lsm_store *store, uint64_t used, struct ba
                         "memtables are full and cannot be flushed: %s", cause.text);
 }
 
+static uint64_t sum_memtable_bytes(struct lsm_table *table)
+{
+    uint64_t bytes = 0;
+    pthread_mutex_lock(&table->lock);
+    for (size_t i = 0; i < table->version->memtable_count; i++)
+        bytes += lsmi_memtable_size(table->version->memtables[i]);
+    pthread_mutex_unlock(&table->lock);
+    return bytes;
+}
+
 /* Returns whether the memtables are full, and the table holds more than a quarter of their
  * limit. */
 static bool fills_memtables(struct lsm_table *table)
 {
     const uint64_t limit = table->store->options.memtable_size_max;
-    uint64_t bytes = 0;
-    if (table->store->memtable_bytes < limit)
-        return false;
+    return table->store->memtable_bytes >= limit && sum_memtable_bytes(table) > limit / 4;
+}
 
-    pthread_mutex_lock(&table->lock);
-    for (size_t i = 0; i < table->version->memtable_count; i++)
-        bytes += lsmi_memtable_size(table->version->memtables[i]);
-    pthread_mutex_unlock(&table->lock);
-    return bytes > limit / 4;
+/* Returns whether the memtables of this table and of all smaller ones together exceed the reserve.
+ * The caller holds switch_lock. */
+static bool exceeds_reserve(struct lsm_table *table)
+{
+    const uint64_t own = sum_memtable_bytes(table);
+    uint64_t total = 0;
+    BASE_HASH_FOREACH (struct lsm_table, other, &table->store->tables, in_store) {
+        const uint64_t bytes = sum_memtable_bytes(other);
+        total += bytes <= own ? bytes : 0;
+    }
+    return total > lsmi_get_memtable_reserve(table->store);
 }
 
 static bool is_throttled(struct lsm_table *table)
@@ -229,6 +244,18 @@ bool lsm_write_is_throttled(struct lsm_store *store, struct base_slice group)
            has_table(store, group, is_throttled);
 }
 
+/* Returns whether memtables of `used` bytes have room for the group. Several busy tables, or one
+ * large write, can use up the reserve. A small write to the smallest tables passes even then. */
+static bool has_room(struct lsm_store *store, struct base_slice group, uint64_t used)
+{
+    const uint64_t limit = store->options.memtable_size_max;
+    const uint64_t reserve = lsmi_get_memtable_reserve(store);
+    if (used < limit + reserve)
+        return !has_table(store, group, fills_memtables);
+    return used < 2 * limit && group.len < reserve / 16 &&
+           !has_table(store, group, exceeds_reserve);
+}
+
 /* Starts flushes and waits up to timeout_ns until the memtables have room for the group. */
 static int wait_for_space(struct lsm_store *store, struct base_slice group, uint64_t timeout_ns,
                           struct base_err *err)
@@ -237,8 +264,7 @@ static int wait_for_space(struct lsm_store *store, struct base_slice group, uint
     for (;;) {
         lsmi_flush_for_space(store);
         uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
-        if (used < store->options.memtable_size_max + lsmi_get_memtable_reserve(store) &&
-            !has_table(store, group, fills_memtables))
+        if (has_room(store, group, used))
             return BASE_OK;
         BASE_TRY(lsmi_log_check_usable(store->log, err));
         uint64_t waited = lsmi_now_ns(store) - start;

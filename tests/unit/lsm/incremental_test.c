@@ -352,6 +352,38 @@ TEST(a_table_that_fills_the_memtables_does_not_stop_the_others)
     ck_assert(try_write(STORE_T1, 0));
 }
 
+/* One write takes the first table beyond the reserve, and neither table is flushed. */
+TEST(a_small_table_keeps_a_reserve_of_its_own)
+{
+    const uint64_t limit = w.s.options.memtable_size_max = 16 << 20;
+    restart(false);
+    w.table->flush.job.stopped = w.other->flush.job.stopped = true;
+
+    uint64_t key = 0, count = 0;
+    while (w.s.store->memtable_bytes < limit - limit / 16)
+        ck_assert(try_write(STORE_T1, key++));
+
+    struct base_buf group = {.len_max = SIZE_MAX};
+    for (; group.len < limit / 4; count++)
+        store_mutation(&group, STORE_T1, key++, 1, value);
+    ck_assert(!lsm_write(w.s.store, base_buf_view(&group), count, LSM_DURABLE_MEMORY, 0, NULL));
+    const uint64_t used = w.s.store->memtable_bytes;
+    ck_assert_uint_gt(used, limit + limit / 8);
+
+    for (int rc = BASE_OK; rc == BASE_OK; key++) {
+        base_buf_reset(&group);
+        store_mutation(&group, STORE_T2, key, 1, value);
+        rc = lsm_write(w.s.store, base_buf_view(&group), 1, LSM_DURABLE_MEMORY, 0, NULL);
+    }
+    ck_assert_uint_gt(w.s.store->memtable_bytes, used + limit / 16);
+    ck_assert_uint_lt(w.s.store->memtable_bytes, used + limit / 4);
+
+    w.table->flush.job.stopped = w.other->flush.job.stopped = false;
+    lsmi_table_job_schedule(&w.table->flush.job);
+    lsmi_table_job_schedule(&w.other->flush.job);
+    base_buf_fini(&group);
+}
+
 /* The oldest file, from an older release, is larger than the free space. */
 TEST(a_file_that_does_not_fit_does_not_hold_up_a_cleanup)
 {
