@@ -44,7 +44,8 @@ BASE_MUST int node_open(const struct node_config *config, struct node **out, str
 /* Takes another reference to the node and returns `node`. */
 struct node *node_acquire(struct node *node);
 /* Releases a reference. The last release closes the node: it flushes memtables if that is cheaper
- * than replaying the commit log, stops the threads and unlocks the directory. */
+ * than replaying the commit log, stops the threads and unlocks the directory. If only one reference
+ * to a cluster's client remains, this waits up to five seconds until its commits are complete. */
 void node_release(struct node *node);
 /* Returns the canonical path of the data directory, or the cluster's URL for a coordinator-only
  * node. */

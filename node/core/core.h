@@ -99,7 +99,8 @@ struct nodei_lifecycle {
     int (*enable_writes)(struct node *node, struct base_err *err);
     /* Connects a node whose must_reconnect is set. `session` is checked for interrupts. */
     int (*reconnect)(struct node *node, const struct node_session *session, struct base_err *err);
-    /* Called for the client of a cluster if its process exits without closing it. */
+    /* Called for the client of a cluster if its process exits without closing it, and when its last
+     * connection is closed. */
     void (*prepare_exit)(struct node *node);
 };
 

@@ -393,6 +393,15 @@ void node_release(struct node *node)
         return;
     pthread_mutex_lock(&registry.mutex);
     BASE_ASSERT(node->refs > 0 && node->state == NODEI_OPEN);
+
+    /* The remaining reference may only keep the client for later connections, and the process may
+     * end without its exit handlers, as a worker of Python's multiprocessing does. */
+    if (node->refs == 2 && node->coordinator_only) {
+        pthread_mutex_unlock(&registry.mutex);
+        node->lifecycle->prepare_exit(node);
+        pthread_mutex_lock(&registry.mutex);
+    }
+
     bool last = --node->refs == 0;
     if (last)
         node->state = NODEI_CLOSING;
