@@ -10,6 +10,7 @@
 #include "replication/core/pieces.h"
 
 #include "replication/replication.h"
+#include "ring/members.h"
 
 #include <stdlib.h>
 
@@ -123,6 +124,19 @@ static bool is_paced(unsigned verb)
            verb == REPL_VERB_PAXOS_PREPARE || verb == REPL_VERB_PAXOS_ACCEPT;
 }
 
+/* Returns whether this is a page or a read repair that a large row has made much larger than usual.
+ * The threshold is higher within a data centre, so that the largest pages of a scan stay whole. */
+static bool has_large_row(const struct repl *repl, struct base_uuid peer, unsigned verb, size_t len)
+{
+    if ((verb != REPL_VERB_READ && verb != REPL_VERB_COPY && verb != REPL_VERB_REPAIR) ||
+        len <= repl->config.message_size_max / PIECES_PER_MESSAGE)
+        return false;
+
+    const int member = ring_member_find(repl->ring, peer);
+    return len > repl->config.message_size_max / 4 ||
+           (member >= 0 && repli_is_remote(repl, &repl->ring->members[member]));
+}
+
 /* All transfers to a peer share its pace equally, but each may always send a small piece. */
 static size_t get_piece_size(struct repl *repl, struct base_uuid peer, size_t max)
 {
@@ -137,7 +151,8 @@ bool repli_needs_pieces(struct repl *repl, struct base_uuid peer, unsigned verb,
 {
     if (body.len > repl->config.message_size_max)
         return verb >= REPL_VERB_WRITE && body.len <= REPLI_BODY_SIZE_MAX;
-    return body.len > REPLI_SMALL_BYTES_MAX && is_paced(verb) &&
+    return body.len > REPLI_SMALL_BYTES_MAX &&
+           (is_paced(verb) || has_large_row(repl, peer, verb, body.len)) &&
            body.len > get_piece_size(repl, peer, SIZE_MAX);
 }
 

@@ -41,6 +41,7 @@
 #define RETRY_NS (UINT64_C(20) * 1000000u)
 #define HEALING_RETRY_NS (UINT64_C(50) * 1000000u)
 #define LIVENESS_WAIT_NS (UINT64_C(1000) * 1000000u)
+#define SLOW_REPEATS_MAX 4u /* later ones do not postpone the deadline, so that repeats end */
 #define ADMIT_BYTES ((size_t)16 << 10)
 
 struct read_state {
@@ -63,7 +64,8 @@ struct read_state {
     bool waiting;                   /* the retry also starts as soon as the epoch advances */
     uint64_t unavailable_ns;        /* when this page first found too few replicas; 0: it has not */
     bool is_stepping, needs_step;   /* round_begin() is running; it must start another round. */
-    bool has_merged; /* SERIAL: the last round's page was merged, and `merged` is its digest */
+    bool has_merged;  /* SERIAL: the last round's page was merged, and `merged` is its digest */
+    unsigned repeats; /* SERIAL: the rounds that gave no consistent snapshot */
     uint8_t merged[MODEL_PAGE_DIGEST_LEN];
     struct repl_reservation memory; /* invariant 4 */
     bool has_kept_turn;             /* see keep_turn() */
@@ -229,6 +231,28 @@ void repli_limit_repair_need(const struct repl *repl, const struct repl_read *re
         need->required = replicas;
 }
 
+/* Makes a repeated SERIAL read ask only replicas in other data centres, if its nearest majority
+ * needs some of those anyway. A majority that lies close together can write several times during
+ * one long round trip. Its replicas then never agree with a local one, but they do agree with each
+ * other, because the request reaches them at the same time. Each repeat tries the next run of
+ * candidates in snitch order. This affects only progress, because any majority is safe. */
+static void prefer_distant_majority(struct repli_fetch *f, const struct repl *repl,
+                                    unsigned repeats)
+{
+    size_t local = 0;
+    while (local < f->required && !repli_is_remote(repl, &repl->ring->members[f->members[local]]))
+        local++;
+    if (local == f->required || f->member_count < local + f->required)
+        return;
+
+    const size_t runs = f->member_count - local - f->required + 1;
+    for (size_t skipped = local + (repeats - 1) % runs; skipped > 0; skipped--) {
+        const uint16_t first = f->members[0];
+        memmove(f->members, f->members + 1, (f->member_count - 1) * sizeof *f->members);
+        f->members[f->member_count - 1] = first;
+    }
+}
+
 /* Selects the candidate replicas and the required number of responses for a single-partition
  * fetch. */
 static int plan_partition_fetch(struct read_state *s)
@@ -255,6 +279,8 @@ static int plan_partition_fetch(struct read_state *s)
             base_consistency_name(read->consistency), need.required, f->member_count);
 
     f->required = need.required;
+    if (s->repeats)
+        prefer_distant_majority(f, repl, s->repeats);
     return BASE_OK;
 }
 
@@ -480,6 +506,7 @@ static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetc
     bool same = s->has_merged && memcmp(digest, s->merged, sizeof digest) == 0;
     memcpy(s->merged, digest, sizeof digest);
     s->has_merged = true;
+    s->repeats += !same;
     return same;
 }
 
@@ -489,6 +516,8 @@ static void on_partition_fetched(struct repli_fetch *f)
     struct repl_read *read = s->read;
 
     s->index_choice = f->index_choice;
+    if (s->repeats < SLOW_REPEATS_MAX) /* the pieces of a large row postpone the deadline */
+        s->deadline_ns = f->deadline_ns;
     read->outcome.received = f->received;
     repli_outcome_set_failures(&read->outcome, f);
     read->outcome.data_present = f->data_present;

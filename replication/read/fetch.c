@@ -931,6 +931,12 @@ static void begin_digest_read(struct repli_fetch *f)
         else if (after > repli_slow_threshold_ns(f->repl, left))
             after = repli_slow_threshold_ns(f->repl, left);
     }
+
+    /* A local spare would overtake the replicas that prefer_distant_majority() has chosen. */
+    if (has_spare && after < left / 4 &&
+        repli_is_remote(f->repl, &f->ring->members[f->members[0]]) &&
+        !repli_is_remote(f->repl, &f->ring->members[f->members[f->member_count - 1]]))
+        after = left / 4;
     if (!has_spare && after < repli_slow_threshold_ns(f->repl, left))
         after =
             repli_slow_threshold_ns(f->repl, left); /* splitting discards the requests in flight */

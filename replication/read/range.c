@@ -400,6 +400,8 @@ static void on_slot_fetched(struct repli_fetch *f)
     BASE_ASSERT(slot->state == SLOT_REQUESTED && range->in_flight > 0);
     range->index_choice = f->index_choice;
     range->in_flight--;
+    if (f->deadline_ns > range->deadline_ns) /* the pieces of a large row postpone it */
+        range->deadline_ns = f->deadline_ns;
     slot->state =
         f->rc == BASE_OK && repli_rank_accept_page(f, &slot->rank_count) ? SLOT_READY : SLOT_IDLE;
 

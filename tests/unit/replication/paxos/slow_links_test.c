@@ -153,6 +153,47 @@ TEST(old_vote_needs_confirmation)
     wt_end();
 }
 
+/* The row fits in one message. The distant replica lacks it, so a page or a repair must cross. */
+TEST_LOOP(read_of_a_large_row_follows_its_pieces, NEAR, FAR + 1)
+{
+    start_cluster(1);
+    repl_hints_enable(w.nodes[NEAR].repl, false);
+    wt_isolate(FAR, true);
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_int_eq(wt_put(NEAR, KEY, 1, get_text(3 * VALUE_BYTES), BASE_CL_ONE), BASE_OK);
+    wt_isolate(FAR, false);
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    const uint64_t before_bytes = cw_get_sent_bytes(&w);
+    ck_assert_int_eq(wt_look((size_t)_i, KEY, BASE_CL_QUORUM)[0], 'v');
+    ck_assert_uint_gt(cw_get_sent_bytes(&w) - before_bytes, 3 * VALUE_BYTES);
+    ck_assert_uint_lt(cw_get_sent_bytes(&w) - before_bytes, 4 * VALUE_BYTES);
+    wt_end();
+}
+
+/* Three of five replicas are close together, and change the row many times in each round trip. */
+TEST_LOOP(distant_serial_read_passes_steady_writes, 1, 5)
+{
+    trip_ns = (uint64_t)_i * 75 * CLUSTER_MS;
+    wt_init(&(struct wt_options){.nodes = 6, .dcs = 2, .rf = 3, .last_rf = 2, .tune = tune});
+    wt_start_all();
+
+    for (int reads = 0, written = 0; reads < 5; reads++) {
+        struct wt_look look;
+        const int written_before = written;
+        for (wt_look_begin(&look, FAR, KEY, BASE_CL_SERIAL); !look.done;) {
+            char text[16];
+            snprintf(text, sizeof text, "%d", ++written);
+            ck_assert_int_eq(wt_put(NEAR, KEY, 1, text, BASE_CL_LOCAL_QUORUM), BASE_OK);
+            cluster_run(&w, 20 * CLUSTER_MS);
+        }
+        ck_assert_int_eq(look.rc, BASE_OK);
+        ck_assert_int_ge(atoi(look.value), written_before);
+        repl_read_close(w.nodes[FAR].repl, &look.read);
+    }
+    wt_end();
+}
+
 static void write_small_row(uint64_t max_ns)
 {
     const uint64_t sent_ns = w.now_ns;
