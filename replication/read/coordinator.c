@@ -231,22 +231,25 @@ void repli_limit_repair_need(const struct repl *repl, const struct repl_read *re
         need->required = replicas;
 }
 
-/* Makes a repeated SERIAL read ask only replicas in other data centres, if its nearest majority
- * needs some of those anyway. A majority that lies close together can write several times during
- * one long round trip. Its replicas then never agree with a local one, but they do agree with each
- * other, because the request reaches them at the same time. Each repeat tries the next run of
- * candidates in snitch order. This affects only progress, because any majority is safe. */
-static void prefer_distant_majority(struct repli_fetch *f, const struct repl *repl,
+/* Makes a repeated SERIAL read begin in other data centres, if its nearest majority needs them
+ * anyway. A local replica that is asked at once never agrees with those under steady writes
+ * (docs/consensus/README.md). If they have a majority, each repeat tries the next run of them in
+ * snitch order. Otherwise every second repeat keeps the usual order, which suits a local writer.
+ * This affects only progress, because any majority is safe. */
+static void prefer_distant_replicas(struct repli_fetch *f, const struct repl *repl,
                                     unsigned repeats)
 {
     size_t local = 0;
     while (local < f->required && !repli_is_remote(repl, &repl->ring->members[f->members[local]]))
         local++;
-    if (local == f->required || f->member_count < local + f->required)
+
+    const size_t distant = f->member_count - local;
+    if (local == f->required || (distant < f->required && repeats % 2 == 0))
         return;
 
-    const size_t runs = f->member_count - local - f->required + 1;
-    for (size_t skipped = local + (repeats - 1) % runs; skipped > 0; skipped--) {
+    const size_t offset = distant < f->required ? 0 : (repeats - 1) % (distant - f->required + 1);
+    f->distant_count = distant - offset;
+    for (size_t skipped = local + offset; skipped > 0; skipped--) {
         const uint16_t first = f->members[0];
         memmove(f->members, f->members + 1, (f->member_count - 1) * sizeof *f->members);
         f->members[f->member_count - 1] = first;
@@ -279,8 +282,9 @@ static int plan_partition_fetch(struct read_state *s)
             base_consistency_name(read->consistency), need.required, f->member_count);
 
     f->required = need.required;
+    f->distant_count = 0;
     if (s->repeats)
-        prefer_distant_majority(f, repl, s->repeats);
+        prefer_distant_replicas(f, repl, s->repeats);
     return BASE_OK;
 }
 

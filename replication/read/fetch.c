@@ -817,6 +817,9 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
     while (t->responded + t->pending < f->required || (!full && t->pages + t->page_pending == 0)) {
         if (f->expects_mismatch && !full && !t->pages && t->page_pending)
             return; /* the other requests need the signature of this page */
+        if (f->distant_count && f->next_member == f->distant_count && t->pending &&
+            !f->is_speculation_due)
+            return;
 
         /* Vector searches often differ, and cost more to repeat than their pages cost to send. */
         bool page = full || f->expects_mismatch || f->request.rank.order.nearest ||
@@ -932,11 +935,8 @@ static void begin_digest_read(struct repli_fetch *f)
             after = repli_slow_threshold_ns(f->repl, left);
     }
 
-    /* A local spare would overtake the replicas that prefer_distant_majority() has chosen. */
-    if (has_spare && after < left / 4 &&
-        repli_is_remote(f->repl, &f->ring->members[f->members[0]]) &&
-        !repli_is_remote(f->repl, &f->ring->members[f->members[f->member_count - 1]]))
-        after = left / 4;
+    if (f->distant_count && after < left / 4)
+        after = left / 4; /* a local replica would overtake the distant ones */
     if (!has_spare && after < repli_slow_threshold_ns(f->repl, left))
         after =
             repli_slow_threshold_ns(f->repl, left); /* splitting discards the requests in flight */

@@ -77,6 +77,7 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
     if (f) {
         repl->reads->fetches = f->next;
         f->next = NULL;
+        f->distant_count = 0;
         f->suspect_rows = f->row_page_count = 0;
         return f;
     }

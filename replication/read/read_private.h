@@ -143,6 +143,9 @@ struct repli_fetch {
     struct model_command request;
     unsigned required;     /* responses that the consistency level needs */
     bool skips_paxos_wait; /* for `request`; set by repli_fetch_select_candidates() */
+    /* If not 0, so many candidates in other data centres come first, and the local ones are asked
+     * only after those have responded or are overdue. */
+    size_t distant_count;
     /* Each rolled-back replica raises `required`, up to this number. It is 0 if the read need not
      * see all acknowledged writes. If `omits_replicas` is set, there are replicas beyond that
      * number, and rolled-back ones do not suffice by themselves. */

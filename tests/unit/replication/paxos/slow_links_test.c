@@ -194,6 +194,48 @@ TEST_LOOP(distant_serial_read_passes_steady_writes, 1, 5)
     wt_end();
 }
 
+/* Starts an LWT that changes the second row, on the condition that the first one is missing. */
+static void begin_update(struct wt_write *t, int number)
+{
+    char text[16];
+    snprintf(text, sizeof text, "%d", number);
+    wt_init_if_not_exists(t, NEAR, KEY, "");
+    base_buf_reset(&t->mutations);
+    t->write.spec.mutation_count = 0;
+    wt_add(t, NEAR, KEY, 2, text, 0);
+    wt_begin(t, NEAR);
+}
+
+/* Neither data centre has a majority, and an LWT is always in progress in one of them. */
+TEST_LOOP(serial_read_passes_writes_that_need_both_data_centres, 1, 5)
+{
+    struct wt_write t;
+    int written = 0;
+    trip_ns = (uint64_t)_i * 75 * CLUSTER_MS;
+    start_cluster(3);
+    begin_update(&t, 1);
+
+    for (int reads = 0; reads < 16; reads++) {
+        struct wt_look look;
+        const size_t reader = reads < 12 ? FAR : NEAR;
+        const int written_before = written;
+        for (wt_look_begin(&look, reader, KEY, BASE_CL_SERIAL); !look.done;) {
+            cluster_run(&w, 10 * CLUSTER_MS);
+            if (t.done) {
+                ck_assert_int_eq(wt_finish(&t), BASE_OK);
+                wt_write_fini(&t);
+                begin_update(&t, ++written + 1);
+            }
+        }
+        ck_assert_int_eq(look.rc, BASE_OK);
+        ck_assert_int_ge(atoi(look.value), written_before);
+        repl_read_close(w.nodes[reader].repl, &look.read);
+    }
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_write_fini(&t);
+    wt_end();
+}
+
 static void write_small_row(uint64_t max_ns)
 {
     const uint64_t sent_ns = w.now_ns;
