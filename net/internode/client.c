@@ -557,6 +557,7 @@ int net_internode_send(struct net_internode *internode, struct base_slice addres
     if (!q)
         return BASE_E_NOMEM;
     q->to = to;
+    q->queued_ns = now_ns;
     q->deadline_ns =
         now_ns +
         (message->timeout_ms ? message->timeout_ms : NETI_DEFAULT_TIMEOUT_MS) * UINT64_C(1000000);

@@ -154,26 +154,30 @@ void net_internode_end_sessions(struct net_internode *internode)
     neti_sessions_fini(&internode->sessions);
 }
 
-static bool has_one_way(const struct neti_queue *queue)
+/* Returns the time at which the queue's first one-way message was queued, if that is earlier than
+ * `oldest_ns`, and otherwise `oldest_ns`. */
+static uint64_t find_oldest_notice(const struct neti_queue *queue, uint64_t oldest_ns)
 {
     const struct neti_outbound_request *q = queue->first;
     while (q && !(q->message.flags & BASE_MESSAGE_ONE_WAY))
         q = q->next;
-    return q != NULL;
+    return q && q->queued_ns < oldest_ns ? q->queued_ns : oldest_ns;
 }
 
-bool net_internode_has_unsent_notices(const struct net_internode *internode)
+bool net_internode_is_sending_notices(const struct net_internode *internode, uint64_t age_max_ns)
 {
-    bool has_any = false;
     for (const struct neti_peer *peer = internode->peers; peer; peer = peer->next) {
+        uint64_t oldest_ns = UINT64_MAX;
         for (size_t i = 0; i < NET_INTERNODE_LANES; i++) {
             const struct neti_post *post;
-            has_any |= has_one_way(&peer->lanes[i].queue);
+            oldest_ns = find_oldest_notice(&peer->lanes[i].queue, oldest_ns);
             LIST_FOREACH (post, &peer->lanes[i].in_flight, link)
-                has_any |= has_one_way(&post->frames);
+                oldest_ns = find_oldest_notice(&post->frames, oldest_ns);
         }
+        if (oldest_ns != UINT64_MAX && neti_now(internode) - oldest_ns < age_max_ns)
+            return true;
     }
-    return has_any;
+    return false;
 }
 
 void net_internode_get_stats(const struct net_internode *internode,

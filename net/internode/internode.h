@@ -144,8 +144,9 @@ bool net_internode_handle(struct net_internode *internode, struct net_http_reque
 size_t net_internode_body_limit(const struct net_internode *internode,
                                 const struct net_http_request *request, struct base_slice so_far);
 
-/* Returns whether a one-way message is queued, or is in a POST that has not ended. */
-bool net_internode_has_unsent_notices(const struct net_internode *internode);
+/* Returns whether a one-way message is queued, or is in a POST that has not ended. A peer for which
+ * such a message has waited for `age_max_ns` is silent, and its messages do not count. */
+bool net_internode_is_sending_notices(const struct net_internode *internode, uint64_t age_max_ns);
 
 struct net_internode_stats {
     /* Cumulative counters. `hellos` counts handshakes sent and received, `refused` invalid or

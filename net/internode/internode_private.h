@@ -184,7 +184,7 @@ BASE_MUST int neti_chunk_decode(struct base_reader *in, struct neti_session *ses
 struct neti_outbound_request {
     struct neti_outbound_request *next;
     struct base_uuid to; /* expected host id of the peer; zero accepts any */
-    uint64_t deadline_ns;
+    uint64_t queued_ns, deadline_ns;
     bool was_requeued; /* already requeued once after a "no session" response */
     struct base_message message;
     uint8_t body[]; /* copy of the message body, unless that is shared */

@@ -1013,13 +1013,14 @@ int nodei_cluster_open(struct node *node, const struct nodei_daemon *daemon, str
 /* Closing. */
 
 /* Returns whether a client that has no work left should still wait for its one-way messages, such
- * as the DONE for which the next writer waits. A silent member delays it by NOTICES_WAIT_NS. */
+ * as the DONE for which the next writer waits. A member that falls silent delays it once, by
+ * NOTICES_WAIT_NS. */
 static bool awaits_notices(struct node_cluster *cluster, uint64_t *since_ns)
 {
     const uint64_t now_ns = base_clock_mono(cluster->node->clock).ns;
     *since_ns = *since_ns ? *since_ns : now_ns;
     return cluster->node->coordinator_only && now_ns - *since_ns < NOTICES_WAIT_NS &&
-           net_internode_has_unsent_notices(cluster->internode);
+           net_internode_is_sending_notices(cluster->internode, NOTICES_WAIT_NS);
 }
 
 struct exit_call {
@@ -1049,8 +1050,11 @@ void nodei_cluster_prepare_exit(struct node *node)
     call->loop = (struct nodei_loop_call){.task.run = check_exit, .cluster = cluster};
     sem_init(&call->loop.done, 0, 0);
 
+    /* A connection that opens meanwhile may commit without a pause. Its own close will wait. */
+    const int refs = node->refs;
     const uint64_t end_ns = base_clock_mono(node->clock).ns + CLOSE_WAIT_NS;
-    for (uint64_t now_ns; !call->may_exit && (now_ns = base_clock_mono(node->clock).ns) < end_ns;) {
+    for (uint64_t now_ns; !call->may_exit && node->refs <= refs &&
+                          (now_ns = base_clock_mono(node->clock).ns) < end_ns;) {
         net_loop_post(cluster->loop, &call->loop.task);
         if (!net_loop_await(cluster->loop, &call->loop.done, end_ns - now_ns))
             return;          /* The loop may still use the call. */

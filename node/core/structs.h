@@ -155,7 +155,7 @@ struct node {
     const struct nodei_lifecycle *lifecycle;
     /* Protected by the registry's mutex: */
     LIST_ENTRY(node) in_registry;
-    int refs;
+    _Atomic int refs; /* is changed under that mutex, but may be read without it */
     enum nodei_state state;
     dev_t dir_dev; /* with dir_ino, identifies the directory under any path */
     ino_t dir_ino;

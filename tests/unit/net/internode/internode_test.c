@@ -60,6 +60,23 @@ TEST(one_way_has_no_reply)
     ck_assert_uint_eq(stats_of(&a).posts_sent, 1); /* batched into one POST */
 }
 
+/* A client waits for its notices whenever it closes a connection, but not for a silent peer. */
+TEST(old_notice_marks_a_peer_as_silent)
+{
+    enum { AGE_NS = 20000000 };
+    ck_assert_int_eq(peer_send(&a, b.address, 0, BASE_MESSAGE_ONE_WAY, 1, 50, PEER_TIMEOUT_MS),
+                     BASE_OK);
+    nanosleep(&(struct timespec){.tv_nsec = AGE_NS}, NULL); /* The loop sends nothing meanwhile. */
+    ck_assert_int_eq(peer_send(&a, b.address, 1, BASE_MESSAGE_ONE_WAY, 2, 50, PEER_TIMEOUT_MS),
+                     BASE_OK);
+    ck_assert(net_internode_is_sending_notices(a.internode, UINT64_MAX));
+    ck_assert(!net_internode_is_sending_notices(a.internode, AGE_NS));
+
+    while (net_internode_is_sending_notices(a.internode, UINT64_MAX))
+        peers_run_for(10);
+    ck_assert_uint_eq(b.one_ways, 2);
+}
+
 TEST(many_messages)
 {
     enum { MANY = 5000 };
