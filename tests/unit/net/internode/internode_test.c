@@ -60,23 +60,6 @@ TEST(one_way_has_no_reply)
     ck_assert_uint_eq(stats_of(&a).posts_sent, 1); /* batched into one POST */
 }
 
-/* A client waits for its notices whenever it closes a connection, but not for a silent peer. */
-TEST(old_notice_marks_a_peer_as_silent)
-{
-    enum { AGE_NS = 20000000 };
-    ck_assert_int_eq(peer_send(&a, b.address, 0, BASE_MESSAGE_ONE_WAY, 1, 50, PEER_TIMEOUT_MS),
-                     BASE_OK);
-    nanosleep(&(struct timespec){.tv_nsec = AGE_NS}, NULL); /* The loop sends nothing meanwhile. */
-    ck_assert_int_eq(peer_send(&a, b.address, 1, BASE_MESSAGE_ONE_WAY, 2, 50, PEER_TIMEOUT_MS),
-                     BASE_OK);
-    ck_assert(net_internode_is_sending_notices(a.internode, UINT64_MAX));
-    ck_assert(!net_internode_is_sending_notices(a.internode, AGE_NS));
-
-    while (net_internode_is_sending_notices(a.internode, UINT64_MAX))
-        peers_run_for(10);
-    ck_assert_uint_eq(b.one_ways, 2);
-}
-
 TEST(many_messages)
 {
     enum { MANY = 5000 };
@@ -209,6 +192,25 @@ TEST(expired_in_the_queue)
     ck_assert_uint_eq(stats_of(&a).expired, 5);
     ck_assert_uint_eq(a.undelivered, 0); /* the caller handles its own timeouts */
     ck_assert_uint_eq(stats_of(&a).queued_bytes, 0);
+}
+
+/* A client waits for its notices whenever it closes a connection, but not for a silent peer. */
+TEST(old_notice_marks_a_peer_as_silent)
+{
+    b.mode = PEER_HOLD; /* `posts_max` pending POSTs block the queue */
+    for (uint64_t id = 1; id <= 8; id++) {
+        ck_assert_int_eq(peer_send(&a, b.address, 1, 0, id, 10, PEER_TIMEOUT_MS), BASE_OK);
+        ck_assert(peers_run_until(&b.requests, id, PEER_TIMEOUT_MS));
+    }
+    ck_assert(!net_internode_is_sending_notices(a.internode, UINT64_MAX));
+
+    ck_assert_int_eq(peer_send(&a, b.address, 1, BASE_MESSAGE_ONE_WAY, 9, 10, PEER_TIMEOUT_MS),
+                     BASE_OK);
+    peers_run_for(60);
+    ck_assert_int_eq(peer_send(&a, b.address, 0, BASE_MESSAGE_ONE_WAY, 10, 10, PEER_TIMEOUT_MS),
+                     BASE_OK);
+    ck_assert(net_internode_is_sending_notices(a.internode, UINT64_MAX));
+    ck_assert(!net_internode_is_sending_notices(a.internode, 20000000));
 }
 
 TEST(unreachable_peer_is_reported)
