@@ -21,12 +21,12 @@ size_t cql_split(struct base_slice script);
 /* Returns true if a word or a quoted name in `text` spells the identifier `name`. */
 bool cql_has_name(struct base_slice text, struct base_slice name);
 
-/* Summarizes untrusted text in a bounded time, without allocating. The result points into it. */
-struct cql_summary cql_summarize(struct base_slice text);
-/* Returns the summary's table, or NULL. An unqualified name is looked up in `keyspace`. */
+/* Summarizes untrusted text in a bounded time, without allocating. `keyspace` is that of an
+ * unqualified table, and may be empty. The result points into both. */
+struct cql_summary cql_summarize(struct base_slice text, struct base_slice keyspace);
+/* Returns the summary's table, or NULL. */
 const struct model_table *cql_summary_find_table(const struct cql_summary *summary,
-                                                 const struct model_schema *schema,
-                                                 struct base_slice keyspace);
+                                                 const struct model_schema *schema);
 
 /* Validates a DDL statement or TRUNCATE against `context` and stores the resulting schema change,
  * allocated in `arena`, in `out`. The rules and error messages are Cassandra's. Errors include

@@ -38,10 +38,12 @@ struct cql_context {
 
 /* What the first tokens of a statement reveal. The statement need not be valid. */
 struct cql_summary {
-    /* Equal for statements that differ only in their values, and usually different for those of
-     * another kind or table. It is 0 unless the statement reads or writes rows. */
+    /* Equal for statements of one kind on one table, such as all its scans, and usually different
+     * for others. It is 0 unless the statement reads or writes rows. */
     uint64_t hash;
-    struct base_slice keyspace, table; /* as they are written in the text; either may be empty */
+    bool is_scan;      /* a SELECT that filters, or that restricts nothing or a token */
+    bool is_qualified; /* `keyspace` is from the text */
+    struct base_slice keyspace, table; /* as they are written; either may be empty */
 };
 
 #endif

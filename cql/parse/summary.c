@@ -20,33 +20,43 @@ static struct base_slice get_text(struct cqli_token token)
     return base_slice(token.start, token.len);
 }
 
-struct cql_summary cql_summarize(struct base_slice text)
+struct cql_summary cql_summarize(struct base_slice text, struct base_slice keyspace)
 {
     struct cqli_lexer lexer = {text.data,
                                text.data + (text.len < TEXT_LEN_MAX ? text.len : TEXT_LEN_MAX)};
     struct cqli_token token = text.len ? cqli_lex(&lexer) : (struct cqli_token){0};
-    struct cql_summary summary = {0};
-    if (!is_data_statement(token.kind))
+    struct cql_summary summary = {.keyspace = keyspace};
+    const int verb = token.kind;
+    if (!is_data_statement(verb))
         return summary;
 
     /* The table follows one of three keywords, and may be qualified. */
-    summary.hash = (uint64_t)token.kind;
     while (token.kind > CQLI_TOKEN_END && token.kind != CQLI_TK_FROM &&
-           token.kind != CQLI_TK_INTO && token.kind != CQLI_TK_UPDATE) {
+           token.kind != CQLI_TK_INTO && token.kind != CQLI_TK_UPDATE)
         token = cqli_lex(&lexer);
-        summary.hash |= (uint64_t)(token.kind == CQLI_TK_LP) << 16; /* it may aggregate */
-    }
     summary.table = get_text(cqli_lex(&lexer));
     if ((token = cqli_lex(&lexer)).kind == CQLI_TK_DOT) {
+        summary.is_qualified = true;
         summary.keyspace = summary.table;
         summary.table = get_text(cqli_lex(&lexer));
         token = cqli_lex(&lexer);
     }
 
-    /* The first column of a WHERE tells a scan, a lookup by index and a read by key apart. */
+    /* The first column of a WHERE tells a lookup by index and a read by key apart. */
+    const struct cqli_token first =
+        token.kind == CQLI_TK_WHERE ? cqli_lex(&lexer) : (struct cqli_token){0};
+    bool has_list = false, has_condition = false, has_filter = false;
+    for (; token.kind > CQLI_TOKEN_END; token = cqli_lex(&lexer)) {
+        has_list |= token.kind == CQLI_TK_IN;
+        has_condition |= token.kind == CQLI_TK_IF;
+        has_filter |= token.kind == CQLI_TK_FILTERING;
+    }
+
+    summary.is_scan =
+        verb == CQLI_TK_SELECT && (has_filter || !first.len || first.kind == CQLI_TK_TOKEN);
+    summary.hash = summary.is_scan ? 1 : (uint64_t)(verb * 4 + has_list * 2 + has_condition);
     const struct base_slice parts[] = {summary.keyspace, summary.table,
-                                       token.kind == CQLI_TK_WHERE ? get_text(cqli_lex(&lexer))
-                                                                   : (struct base_slice){0}};
+                                       summary.is_scan ? (struct base_slice){0} : get_text(first)};
     for (size_t i = 0; i < BASE_COUNT(parts); i++)
         summary.hash = summary.hash * 31 + base_checksum(parts[i].data, parts[i].len);
     return summary;
@@ -65,11 +75,10 @@ static struct base_slice get_name(struct base_slice token, uint8_t buffer[NAME_L
 }
 
 const struct model_table *cql_summary_find_table(const struct cql_summary *summary,
-                                                 const struct model_schema *schema,
-                                                 struct base_slice keyspace)
+                                                 const struct model_schema *schema)
 {
     uint8_t buffers[2][NAME_LEN_MAX];
     return model_schema_table(
-        schema, summary->keyspace.len ? get_name(summary->keyspace, buffers[0]) : keyspace,
+        schema, summary->is_qualified ? get_name(summary->keyspace, buffers[0]) : summary->keyspace,
         get_name(summary->table, buffers[1]));
 }

@@ -1,7 +1,7 @@
 /* Overload control (overload.h): adaptive concurrency limits, a time slice, and a fair queue.
  *
- * Waiting tickets form a tree. Its levels are the classes, their clients and their connections, and
- * each level is served round-robin. A queue is in the tree only while it has tickets below it.
+ * Waiting tickets form a tree. Its levels are the classes, their clients, their connections and
+ * their statements, and each level is served round-robin. A queue is in the tree only while it has tickets below it.
  *
  * A request that runs entirely on the loop is never concurrent with another, so no limit would hold
  * it back. Requests therefore start for at most SLICE_NS in one iteration of the loop. The loop
@@ -30,7 +30,7 @@
 #define SHEDDING_WAIT_NS UINT64_C(100000000) /* after a refusal, until the queue is empty */
 #define PROBE_NS UINT64_C(100000000)         /* see may_start() */
 #define REPORT_NS UINT64_C(30000000000)
-enum { LIMIT_MIN = 4, LIMIT_INITIAL = 16, LIMIT_SMALL = 64, IDLE_MAX = 256 };
+enum { LIMIT_MIN = 4, LIMIT_INITIAL = 16, LIMIT_SMALL = 64, IDLE_MAX = 256, LEVELS = 4 };
 enum { REQUEST_BYTES = 8192 }; /* the memory of a small request, including that of its client */
 
 TAILQ_HEAD(queue_list, repli_ticket_queue);
@@ -41,10 +41,10 @@ struct repli_ticket_queue {
     uint64_t key;
     TAILQ_ENTRY(repli_ticket_queue) link; /* in parent->children, or in the idle classes */
     struct queue_list children;
-    /* Only a connection's queue uses the other members. */
+    bool is_shedding; /* a connection has refused a ticket, and has not been empty since */
+    /* Only a statement's queue uses the other members. */
     TAILQ_HEAD(, repl_ticket) tickets;
-    LIST_ENTRY(repli_ticket_queue) connection_link;
-    bool is_shedding; /* it has refused a ticket, and has not been empty since */
+    LIST_ENTRY(repli_ticket_queue) statement_link;
 };
 
 struct repli_request_class {
@@ -54,14 +54,16 @@ struct repli_request_class {
     uint64_t average_ns;  /* a moving average of the latency */
     double average_share; /* likewise of repl_permit.share */
     uint64_t started_ns;  /* when its latest request started */
+    bool is_scan;
 };
 
 struct repli_overload {
     struct base_hash_table queues;  /* all but the root, by their parent and key */
     struct repli_ticket_queue root; /* its children are the classes that have tickets */
-    LIST_HEAD(, repli_ticket_queue) connections;
+    LIST_HEAD(, repli_ticket_queue) statements;
     struct queue_list idle; /* the least recently used comes first */
     size_t idle_count, running;
+    size_t scan_class_count; /* the classes of scans that are not idle */
     uint64_t slice_used_ns, next_tick_ns;
     struct repli_timer timer;
     struct repl_shed shed[REPL_SHED_MAX];
@@ -77,6 +79,11 @@ static uint64_t read_clock(const struct repl *repl)
 static struct repli_request_class *class_of(struct repli_ticket_queue *queue)
 {
     return BASE_CONTAINER(queue, struct repli_request_class, queue);
+}
+
+static struct repli_request_class *get_class(const struct repl_ticket *waiting)
+{
+    return class_of(waiting->queue->parent->parent->parent);
 }
 
 /* Makes the timer fire within `after_ns`. After 1 ns, it fires in the loop's next iteration. */
@@ -126,20 +133,26 @@ static bool is_empty(const struct repli_ticket_queue *queue)
 }
 
 /* Returns the ticket's class, which then is not among the idle ones, or NULL without memory. */
-static struct repli_request_class *acquire_class(struct repli_overload *o, uint64_t key)
+static struct repli_request_class *acquire_class(struct repli_overload *o,
+                                                 const struct repl_ticket *ticket)
 {
     struct repli_ticket_queue *queue =
-        find_queue(o, &o->root, key, sizeof(struct repli_request_class));
+        find_queue(o, &o->root, ticket->class, sizeof(struct repli_request_class));
     if (!queue)
         return NULL;
 
     struct repli_request_class *class = class_of(queue);
+    if (class->running || !is_empty(queue))
+        return class;
+
     if (class->limit < LIMIT_MIN) {
         class->limit = LIMIT_INITIAL;
-    } else if (!class->running && is_empty(queue)) {
+    } else {
         TAILQ_REMOVE(&o->idle, queue, link);
         o->idle_count--;
     }
+    class->is_scan = ticket->is_scan;
+    o->scan_class_count += class->is_scan;
     return class;
 }
 
@@ -149,6 +162,7 @@ static void release_class(struct repli_overload *o, struct repli_request_class *
     if (class->running || !is_empty(&class->queue))
         return;
 
+    o->scan_class_count -= class->is_scan;
     TAILQ_INSERT_TAIL(&o->idle, &class->queue, link);
     if (++o->idle_count <= IDLE_MAX)
         return;
@@ -164,12 +178,12 @@ static void release_class(struct repli_overload *o, struct repli_request_class *
 static struct repli_request_class *dequeue(struct repli_overload *o, struct repl_ticket *ticket)
 {
     struct repli_ticket_queue *queue = ticket->queue;
-    struct repli_request_class *class = class_of(queue->parent->parent);
+    struct repli_request_class *class = get_class(ticket);
 
     TAILQ_REMOVE(&queue->tickets, ticket, link);
     ticket->queue = NULL;
     if (is_empty(queue))
-        LIST_REMOVE(queue, connection_link);
+        LIST_REMOVE(queue, statement_link);
 
     for (struct repli_ticket_queue *parent; queue != &o->root && is_empty(queue); queue = parent) {
         parent = queue->parent;
@@ -191,12 +205,19 @@ static struct repli_ticket_queue *rotate(struct repli_ticket_queue *queue)
 
 /* Starting requests. */
 
+/* Returns how much of its limit the class uses. A few scans can occupy a node for seconds, so the
+ * scans of several tables divide their limits, and together run as many as one table would. */
+static double count_running(const struct repli_overload *o, const struct repli_request_class *class)
+{
+    return (double)(class->running * (class->is_scan ? o->scan_class_count : 1));
+}
+
 /* Returns whether the limits allow the class another request. */
 static bool may_start(const struct repl *repl, const struct repli_request_class *class,
                       uint64_t now_ns)
 {
     const uint64_t bytes_max = repl->config.requests_max_bytes;
-    const double running = (double)class->running;
+    const double running = count_running(repl->overload, class);
 
     /* All running requests may be stuck on one partition. Another one, which probably concerns
      * another partition, then probes whether the class is really overloaded. */
@@ -240,7 +261,7 @@ static void start_waiting(struct repl *repl)
             continue;
         }
 
-        struct repl_ticket *ticket = TAILQ_FIRST(&rotate(rotate(queue))->tickets);
+        struct repl_ticket *ticket = TAILQ_FIRST(&rotate(rotate(rotate(queue)))->tickets);
         first_blocked = NULL;
         start(repl, dequeue(o, ticket), ticket, now_ns);
     }
@@ -250,7 +271,7 @@ bool repl_ticket_try_start(struct repl *repl, struct repl_ticket *ticket)
 {
     struct repli_overload *o = repl->overload;
     struct repli_request_class *class =
-        o->slice_used_ns < SLICE_NS ? acquire_class(o, ticket->class) : NULL;
+        o->slice_used_ns < SLICE_NS ? acquire_class(o, ticket) : NULL;
     if (!class || !is_empty(&class->queue)) /* invariant 1 */
         return false;
 
@@ -266,16 +287,18 @@ bool repl_ticket_try_start(struct repl *repl, struct repl_ticket *ticket)
 void repl_ticket_enqueue(struct repl *repl, struct repl_ticket *ticket)
 {
     struct repli_overload *o = repl->overload;
-    struct repli_request_class *class = acquire_class(o, ticket->class);
-    struct repli_ticket_queue *client =
-        class ? find_queue(o, &class->queue, ticket->client, sizeof *client) : NULL;
-    struct repli_ticket_queue *connection =
-        client ? find_queue(o, client, ticket->connection, sizeof *connection) : NULL;
+    struct repli_request_class *class = acquire_class(o, ticket);
+    struct repli_ticket_queue *path[LEVELS] = {class ? &class->queue : NULL};
+    const uint64_t keys[LEVELS] = {0, ticket->client, ticket->connection, ticket->statement};
     BASE_ASSERT(!ticket->queue);
 
-    if (!connection) {
-        if (client && is_empty(client))
-            free_queue(o, client);
+    for (size_t i = 1; i < LEVELS && path[i - 1]; i++)
+        path[i] = find_queue(o, path[i - 1], keys[i], sizeof *path[i]);
+    struct repli_ticket_queue *statement = path[LEVELS - 1];
+    if (!statement) {
+        for (size_t i = 1; i < LEVELS; i++)
+            if (path[i] && is_empty(path[i]))
+                free_queue(o, path[i]);
         if (class)
             release_class(o, class);
         ticket->ops->refuse(ticket);
@@ -283,15 +306,14 @@ void repl_ticket_enqueue(struct repl *repl, struct repl_ticket *ticket)
     }
 
     /* Link the empty queues from the top, while is_empty() still identifies them. */
-    struct repli_ticket_queue *path[] = {&class->queue, client, connection};
-    for (size_t i = 0; i < BASE_COUNT(path); i++)
+    for (size_t i = 0; i < LEVELS; i++)
         if (is_empty(path[i]))
             TAILQ_INSERT_TAIL(&path[i]->parent->children, path[i], link);
-    if (is_empty(connection))
-        LIST_INSERT_HEAD(&o->connections, connection, connection_link);
+    if (is_empty(statement))
+        LIST_INSERT_HEAD(&o->statements, statement, statement_link);
 
-    TAILQ_INSERT_TAIL(&connection->tickets, ticket, link);
-    ticket->queue = connection;
+    TAILQ_INSERT_TAIL(&statement->tickets, ticket, link);
+    ticket->queue = statement;
     if (!ticket->arrived_ns)
         ticket->arrived_ns = read_clock(repl);
     if (!repli_timer_is_armed(&o->timer))
@@ -328,7 +350,8 @@ static double get_target_ns(const struct repl *repl, const struct repli_request_
 static void adjust_limit(const struct repl *repl, struct repli_request_class *class,
                          uint64_t latency_ns)
 {
-    const double running = (double)class->running, step_max = class->limit < LIMIT_SMALL ? 3 : 1;
+    const double running = count_running(repl->overload, class),
+                 step_max = class->limit < LIMIT_SMALL ? 3 : 1;
     class->average_ns += latency_ns / 8 - class->average_ns / 8;
 
     /* Only a limit that is in use has been tested. A limit that is not may still grow while that
@@ -392,27 +415,28 @@ static struct repl_shed *find_shed(struct repl *repl, const struct repl_ticket *
  * because no permit may become free any sooner. */
 static uint64_t get_wait_max_ns(const struct repl *repl, const struct repl_ticket *ticket)
 {
-    const struct repli_request_class *class = class_of(ticket->queue->parent->parent);
-    const uint64_t burst_ns = repl->config.lease_scale * WAIT_NS + 3 * repl->round_trip_ns;
+    const struct repli_request_class *class = get_class(ticket);
+    const uint64_t burst_ns =
+        repl->config.lease_scale * WAIT_NS * (ticket->is_scan ? 3 : 1) + 3 * repl->round_trip_ns;
 
     /* The newest ticket is spared, so that a pause of the loop does not empty the queue. */
-    if (ticket->queue->is_shedding && TAILQ_NEXT(ticket, link))
+    if (ticket->queue->parent->is_shedding && TAILQ_NEXT(ticket, link))
         return SHEDDING_WAIT_NS;
     return class->limit <= LIMIT_INITIAL && class->average_ns > burst_ns ? class->average_ns
                                                                          : burst_ns;
 }
 
-/* Refuses the tickets of a connection that have waited too long. This may free the queue. */
-static void shed_old(struct repl *repl, struct repli_ticket_queue *connection)
+/* Refuses the tickets of a statement that have waited too long. This may free the queue. */
+static void shed_old(struct repl *repl, struct repli_ticket_queue *statement)
 {
     struct repl_shed *shed = NULL;
 
-    for (struct repl_ticket *ticket = TAILQ_FIRST(&connection->tickets), *next;
+    for (struct repl_ticket *ticket = TAILQ_FIRST(&statement->tickets), *next;
          ticket &&
          (repl->closing || ticket->arrived_ns + get_wait_max_ns(repl, ticket) < repli_now(repl));
          ticket = next) {
         next = TAILQ_NEXT(ticket, link);
-        connection->is_shedding = true;
+        statement->parent->is_shedding = true;
         shed = shed ? shed : find_shed(repl, ticket);
         shed->count++;
         shed->last_ns = repli_now(repl);
@@ -430,9 +454,9 @@ static void on_timer(struct repl *repl, struct repli_timer *timer)
 
     if (repli_now(repl) >= o->next_tick_ns) {
         o->next_tick_ns = repli_now(repl) + TICK_NS;
-        for (struct repli_ticket_queue *queue = LIST_FIRST(&o->connections), *next; queue;
+        for (struct repli_ticket_queue *queue = LIST_FIRST(&o->statements), *next; queue;
              queue = next) {
-            next = LIST_NEXT(queue, connection_link);
+            next = LIST_NEXT(queue, statement_link);
             shed_old(repl, queue);
         }
     }
@@ -505,8 +529,8 @@ static void overload_close(struct repl *repl)
     if (!o)
         return;
 
-    while (!LIST_EMPTY(&o->connections))
-        shed_old(repl, LIST_FIRST(&o->connections));
+    while (!LIST_EMPTY(&o->statements))
+        shed_old(repl, LIST_FIRST(&o->statements));
 
     BASE_ASSERT(o->running == 0);
     BASE_HASH_FOREACH (struct repli_ticket_queue, queue, &o->queues, by_key)

@@ -2,7 +2,7 @@
  * others before they have had any effect (docs/decisions/0170).
  *
  * A request that asks to start has a ticket, and one that is running has a permit. Requests that
- * cost about the same, such as the executions of one statement, form a class. Each class has a
+ * cost about the same, such as the writes to one table, form a class. Each class has a
  * concurrency limit, which follows its measured latency as the window of FAST TCP does. Tickets
  * beyond that limit wait in a fair queue, which sheds them by their age as CoDel does.
  *
@@ -50,12 +50,13 @@ struct repl_ticket_ops {
 #define REPL_SHED_TEXT                                                                             \
     "Server is in overloaded state: the request was not started; retry later, or send fewer"
 
-/* A request that asks to start. The caller zeroes it and sets the first five members. */
+/* A request that asks to start. The caller zeroes it and sets the members before `permit`. */
 struct repl_ticket {
     const struct repl_ticket_ops *ops;
-    /* Any numbers that identify the request's class, its client, and the client's connection. A
-     * class serves its clients in turn, and each client's connections in turn. */
-    uint64_t class, client, connection;
+    /* Any numbers that identify the request's class, its client, the client's connection, and its
+     * statement. A class serves its clients in turn, and so on down to the statements. */
+    uint64_t class, client, connection, statement;
+    bool is_scan;        /* its client expects it to be slow, so it may wait three times as long */
     uint64_t arrived_ns; /* monotonic time from which its wait counts, or 0 for now */
     struct repl_permit permit;
     struct repli_ticket_queue *queue; /* NULL unless it is waiting */

@@ -53,6 +53,7 @@ struct serveri_prepared {
     TAILQ_ENTRY(serveri_prepared) lru_link;
     struct serveri_prepared_cache *cache; /* NULL if it is not cached */
     struct base_slice text, keyspace;     /* owned; the keyspace at PREPARE time */
+    struct cql_summary summary;           /* of those two */
     uint64_t epoch;                       /* the schema epoch that it was prepared at */
     /* The next three are released once the schema has changed and no request uses the entry. */
     struct base_arena arena;     /* holds the syntax tree and `prepared` */
@@ -94,6 +95,10 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
                                                struct node *node,
                                                const struct auth_principal *principal,
                                                struct base_slice id);
+/* Returns the summary of the statement with this id, or NULL. It is valid until the cache changes. */
+const struct cql_summary *serveri_prepared_get_summary(struct serveri_prepared_cache *cache,
+                                                       const struct auth_principal *principal,
+                                                       struct base_slice id);
 /* Drops a reference. NULL is ignored. */
 void serveri_prepared_release(struct serveri_prepared *prepared);
 /* Marks entries of other epochs as outdated, and releases the plans and schema snapshots of those

@@ -312,6 +312,7 @@ int serveri_prepared_make(struct node *node, struct base_slice text, struct base
         memcpy(texts + text.len, keyspace.data, keyspace.len);
     p->text = base_slice(texts, text.len);
     p->keyspace = base_slice(texts + text.len, keyspace.len);
+    p->summary = cql_summarize(p->text, p->keyspace);
 
     int rc = fill_prepared(p, node, err);
     if (rc != BASE_OK)
@@ -393,6 +394,15 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
     p->refs++;
     mark_used(cache, p);
     return p;
+}
+
+const struct cql_summary *serveri_prepared_get_summary(struct serveri_prepared_cache *cache,
+                                                       const struct auth_principal *principal,
+                                                       struct base_slice id)
+{
+    const struct serveri_prepared *p =
+        id.len == BASE_DIGEST_LEN ? find_prepared(cache, principal, id.data) : NULL;
+    return p ? &p->summary : NULL;
 }
 
 /* Metadata known to a connection. */

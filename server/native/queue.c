@@ -11,7 +11,6 @@
  *     instead, and does not age until it returns to the queue. */
 #include <stdio.h>
 
-#include "base/checksum.h"
 #include "cql/cql.h"
 #include "features/push/batch.h"
 #include "node/backend/relay.h"
@@ -75,26 +74,34 @@ static struct head peek(const struct serveri_native_conn *conn, struct cql_messa
     return head;
 }
 
-/* Returns the class of a message, or 0 if it bypasses the queue. */
-static uint64_t classify(const struct serveri_native_conn *conn, const struct cql_message *m)
+static struct cql_summary summarize(const struct serveri_queued *q, const struct head *head)
 {
-    const struct head head = peek(conn, *m);
-    struct base_uuid table_id;
-    const uint64_t hash = head.id.len        ? base_checksum(head.id.data, head.id.len)
-                          : head.relayed.len ? node_relay_classify(head.relayed, &table_id)
-                          : base_slice_equal(head.text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST))
-                              ? 1
-                              : cql_summarize(head.text).hash;
+    const struct cql_summary *prepared = serveri_prepared_get_summary(
+        &q->conn->native->prepared, q->conn->client.principal, head->id);
+    return prepared ? *prepared : cql_summarize(head->text, base_slice_str(q->keyspace));
+}
 
-    return hash ? hash * 4 + (m->opcode == CQL_OPCODE_BATCH ? 2u : 0u) +
-                      (m->body.len >= SERVERI_LONG_REQUEST)
-                : 0;
+/* Describes the message in its ticket. The class stays 0 if it bypasses the queue. */
+static void classify(struct serveri_queued *q)
+{
+    const struct head head = peek(q->conn, q->message);
+    const struct cql_summary summary = summarize(q, &head);
+    struct base_uuid table_id;
+    const uint64_t hash = summary.hash ? summary.hash
+                          : head.relayed.len
+                              ? node_relay_classify(head.relayed, &table_id)
+                              : base_slice_equal(head.text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST));
+
+    q->ticket.class = hash ? hash * 4 + (q->message.opcode == CQL_OPCODE_BATCH ? 2u : 0u) +
+                                 (q->message.body.len >= SERVERI_LONG_REQUEST)
+                           : 0;
+    q->ticket.statement = head.id.len == BASE_DIGEST_LEN ? base_get_le64(head.id.data) : 0;
+    q->ticket.is_scan = summary.is_scan;
 }
 
 static void describe(const struct repl_ticket *ticket, struct repl_shed *out)
 {
     const struct serveri_queued *q = queued_of(ticket);
-    struct serveri_native *native = q->conn->native;
     const struct head head = peek(q->conn, q->message);
     struct base_uuid table_id;
 
@@ -102,15 +109,11 @@ static void describe(const struct repl_ticket *ticket, struct repl_shed *out)
     if (head.relayed.len && node_relay_classify(head.relayed, &table_id))
         repl_shed_set_table(get_repl(q->conn), table_id, out);
 
-    struct serveri_prepared *entry =
-        serveri_prepared_find(&native->prepared, native->node, q->conn->client.principal, head.id);
-    const struct cql_summary summary = cql_summarize(entry ? entry->text : head.text);
+    const struct cql_summary summary = summarize(q, &head);
     const struct model_table *table =
-        cql_summary_find_table(&summary, repl_schema(get_repl(q->conn)),
-                               entry ? entry->keyspace : base_slice_str(q->keyspace));
+        cql_summary_find_table(&summary, repl_schema(get_repl(q->conn)));
     if (table)
         repl_shed_set_table(get_repl(q->conn), table->id, out);
-    serveri_prepared_release(entry);
 }
 
 /* Starting and refusing. */
@@ -195,13 +198,13 @@ bool serveri_queue_submit(struct serveri_native_conn *conn, const struct cql_mes
 {
     static const struct repl_ticket_ops ops = {start, refuse, describe};
     struct serveri_queued q = {.ticket = {.ops = &ops,
-                                          .class = classify(conn, m),
                                           .client = conn->address->by_text.hash,
                                           .connection = (uintptr_t)conn},
                                .conn = conn,
                                .message = *m,
                                .keyspace = conn->client.keyspace};
 
+    classify(&q);
     if (q.ticket.class && !repl_ticket_try_start(get_repl(conn), &q.ticket))
         enqueue_copy(&q);
     return q.ticket.class != 0;

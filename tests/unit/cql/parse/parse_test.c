@@ -253,3 +253,32 @@ TEST(scripts_are_split)
     ck_assert_uint_eq(cql_split(S("USE 'a; b")), 9); /* the parser reports the error later */
     ck_assert_uint_eq(cql_split(S("USE a")), 5);
 }
+
+/* Overload control limits each group as a whole. If a client could spread one kind of work over
+ * many groups, it would escape the limit. */
+TEST(summaries_group_statements_by_table_and_kind)
+{
+    static const char *const groups[][3] = {
+        {"SELECT count(*) FROM t", "SELECT a FROM k.t WHERE token(p) > 1",
+         "SELECT * FROM t WHERE v > 1 ALLOW FILTERING"},
+        {"SELECT * FROM t WHERE p = 1", "SELECT a FROM t WHERE p = ? AND c > 1 LIMIT 1"},
+        {"SELECT * FROM t WHERE p IN (?)", "SELECT * FROM t WHERE p IN (?, ?, ?)"},
+        {"SELECT * FROM t WHERE indexed = 1"},
+        {"SELECT * FROM u WHERE p = 1"},
+        {"SELECT * FROM other.t WHERE p = 1"},
+        {"UPDATE t SET v = 1 WHERE p = 1", "UPDATE t USING TTL 5 SET w = 'IF' WHERE p = 2"},
+        {"UPDATE t SET v = 1 WHERE p = 1 IF v = 0", "UPDATE t SET w = 1 WHERE p = 1 IF EXISTS"},
+    };
+
+    for (size_t i = 0; i < BASE_COUNT(groups); i++) {
+        for (size_t k = 0; k < BASE_COUNT(groups[i]) && groups[i][k]; k++) {
+            const struct cql_summary summary = cql_summarize(S(groups[i][k]), S("k"));
+            ck_assert_int_eq(summary.is_scan, i == 0);
+            for (size_t j = 0; j < BASE_COUNT(groups); j++)
+                ck_assert_msg((summary.hash == cql_summarize(S(groups[j][0]), S("k")).hash) ==
+                                  (i == j),
+                              "%s; %s", groups[i][k], groups[j][0]);
+        }
+    }
+    ck_assert_uint_eq(cql_summarize(S("CREATE TABLE t (p int PRIMARY KEY)"), S("k")).hash, 0);
+}

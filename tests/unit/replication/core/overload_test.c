@@ -18,6 +18,8 @@ static struct job {
 } * jobs;
 static size_t job_count;
 static uint64_t server_free_ns;
+static uint64_t statement; /* this and the next apply to the jobs that are submitted */
+static bool is_scan;
 
 static struct repl *get_repl(void)
 {
@@ -63,7 +65,7 @@ static struct job *submit(uint64_t class, uint64_t client, uint64_t connection, 
     BASE_ASSERT(job_count < JOBS_MAX);
     struct job *job = &jobs[job_count++];
 
-    *job = (struct job){.ticket = {&ops, class, client, connection},
+    *job = (struct job){.ticket = {&ops, class, client, connection, statement, is_scan},
                         .work_ns = work_ns,
                         .delay_ns = delay_ns,
                         .sent_ns = w.now_ns};
@@ -88,7 +90,8 @@ static void tune(struct cluster_options *o)
 static void setup(void)
 {
     jobs = calloc(JOBS_MAX, sizeof *jobs);
-    job_count = server_free_ns = 0;
+    job_count = server_free_ns = statement = 0;
+    is_scan = false;
     wt_init(&(struct wt_options){.nodes = 1, .rf = 1, .tune = tune, .seed = 1});
     wt_start_all();
 }
@@ -132,6 +135,49 @@ TEST(an_overload_keeps_its_throughput_and_spares_light_clients)
     ck_assert_uint_gt(count_jobs(first, 1, REFUSED, 200 * CLUSTER_MS), 39000);
     ck_assert_uint_eq(count_jobs(0, 2, DONE, CLUSTER_S), 400);
     ck_assert_uint_eq(count_jobs(0, 3, DONE, CLUSTER_S), 400);
+}
+
+TEST(a_light_statement_passes_a_heavy_one_on_its_connection)
+{
+    for (unsigned ms = 0; ms < 10000; ms++) {
+        for (unsigned i = 0; i < 5; i++)
+            submit(1, 1, 1, CLUSTER_MS, 0);
+        if (ms % 50 == 0) {
+            statement = 1;
+            submit(1, 1, 1, 0, 0);
+            statement = 0;
+        }
+        cluster_run(&w, CLUSTER_MS);
+    }
+    cluster_run(&w, 2 * CLUSTER_S);
+
+    for (const struct job *job = jobs; job < jobs + job_count; job++)
+        ck_assert(!job->ticket.statement || (job->state == DONE && job->took_ns < CLUSTER_S));
+}
+
+/* The server takes ten scans a second, and is offered fifty, of ten tables. */
+TEST(scans_of_many_tables_share_their_limits)
+{
+    size_t first = 0;
+    is_scan = true;
+    for (unsigned i = 0; i < 1500; i++) {
+        first = i == 500 ? job_count : first;
+        submit(1 + i % 10, 1, 1, 100 * CLUSTER_MS, 0);
+        cluster_run(&w, 20 * CLUSTER_MS);
+    }
+    cluster_run(&w, 6 * CLUSTER_S);
+
+    ck_assert_uint_gt(count_jobs(first, 1, DONE, 5 * CLUSTER_S), 190);
+}
+
+TEST(a_few_slow_scans_are_all_served)
+{
+    is_scan = true;
+    for (int i = 0; i < 32; i++)
+        submit(1, 1, 1, 100 * CLUSTER_MS, 0);
+    cluster_run(&w, 4 * CLUSTER_S);
+
+    ck_assert_uint_eq(count_jobs(0, 1, DONE, 4 * CLUSTER_S), 32);
 }
 
 /* One connection's jobs each wait five seconds for a stalled partition. */
