@@ -3,7 +3,7 @@
  *
  * Invariant: a transaction enters all of its queues at once, so there is no deadlock. A stalled
  * queue (for example, the responses to its first round were lost) delays the others by at most
- * STALL_NS. */
+ * STALL_NS. Under load the limit is longer, because a stall makes them all compete at once. */
 #include "model/type/key.h"
 #include "replication/core/sync.h"
 #include "replication/paxos/paxos_private.h"
@@ -40,8 +40,9 @@ bool repli_contention_queue_allow_delay(struct repl *repl, const struct repli_ro
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *r)
 {
     const struct repli_contention_queue *queue = find_queue(repl, r);
-    const uint64_t until_ns = queue->advanced_ns + repli_paxos_scale(repl, STALL_NS),
-                   now_ns = repli_now(repl);
+    const uint64_t stall_ns = repli_stretch_for_load(repl, repli_paxos_scale(repl, STALL_NS),
+                                                     repl->config.conditional_timeout_ns);
+    const uint64_t until_ns = queue->advanced_ns + stall_ns, now_ns = repli_now(repl);
     const bool is_behind = r->wake && TAILQ_FIRST(&queue->rounds)->wake != r->wake;
     return is_behind && until_ns > now_ns ? until_ns - now_ns : 0;
 }
