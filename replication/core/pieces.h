@@ -85,4 +85,11 @@ void repli_pieces_close(struct repl *repl);
  * expires. */
 bool repli_pieces_are_congested(const struct repl *repl);
 
+/* Returns whether a page of `len` bytes is worth keeping off a link between data centres, by means
+ * of a digest or a delta. With the usual size of messages, that is so above 64 KiB. */
+static inline bool repli_is_large_page(const struct repl *repl, size_t len)
+{
+    return len > repl->config.message_size_max / 256;
+}
+
 #endif

@@ -50,6 +50,8 @@ struct repli_paxos_request {
     uint64_t lease_ns;
     enum repli_priority priority;
     bool holds_leases;
+    bool allows_digest; /* REPLI_PRIORITY_ALLOWS_DIGEST */
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
     struct base_slice read_spec, mutation;
     struct base_reader read_spec_left; /* the part of `read_spec` that is yet to be read */

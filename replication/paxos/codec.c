@@ -11,7 +11,8 @@ enum {
     PAGES = 0x10,
     SUMMARY = 0x20,
     PARTIAL = 0x40,
-    LEASED = 0x80
+    LEASED = 0x80, /* in a response without a page */
+    DIGEST = 0x80  /* in a response with one */
 };
 
 int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
@@ -19,7 +20,8 @@ int repli_promise_put(struct base_buf *out, const struct repli_promise *p)
     base_buf_add_u8(out, (uint8_t)((p->agreed ? AGREED : 0) | (p->accepted ? ACCEPTED : 0) |
                                    (p->written ? WRITTEN : 0) | (p->rows_only ? ROWS_ONLY : 0) |
                                    (p->has_pages ? PAGES : 0) | (p->summary.len ? SUMMARY : 0) |
-                                   (p->is_partial ? PARTIAL : 0) | (p->is_leased ? LEASED : 0)));
+                                   (p->is_partial ? PARTIAL : 0) | (p->is_leased ? LEASED : 0) |
+                                   (p->is_digest ? DIGEST : 0)));
     base_buf_add_le64(out, p->agreed ? p->done : p->ballot);
     if (!p->agreed && !p->rows_only)
         return base_buf_end(out);
@@ -39,6 +41,8 @@ static bool has_valid_pages(const struct repli_promise *p)
     struct base_reader in = base_reader(p->page);
     struct model_page_end end;
     struct base_slice page;
+    if (p->is_digest)
+        return p->page.len == MODEL_PAGE_DIGEST_LEN;
     if (!p->has_pages)
         return model_page_check(p->page, false, &end);
     while (base_reader_left(&in) > 0)
@@ -68,6 +72,7 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
             base_get_u64le(&in, &out->ballot) && (!out->rows_only || base_get_u64le(&in, &newest));
         out->newest_us = (int64_t)newest;
         out->page = base_slice(in.next, base_reader_left(&in));
+        out->is_digest = (flags & DIGEST) && out->page.len;
         return is_decoded && (out->rows_only ? has_valid_pages(out) : !out->page.len);
     }
 
@@ -85,7 +90,8 @@ bool repli_promise_get(struct base_slice response, struct repli_promise *out)
         return false;
 
     out->written = flags & WRITTEN;
-    out->is_leased = flags & LEASED;
     out->page = base_slice(in.next, base_reader_left(&in));
+    out->is_leased = (flags & LEASED) && !out->page.len;
+    out->is_digest = (flags & DIGEST) && out->page.len;
     return out->page.len == 0 || has_valid_pages(out);
 }

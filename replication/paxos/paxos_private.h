@@ -13,6 +13,7 @@
 #include <sys/queue.h>
 
 #include "base/log.h"
+#include "model/page/page.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
@@ -316,6 +317,9 @@ enum {
      * rows. */
     REPLI_PREPARE_HOLDS_LEASES = 0x80,
 };
+/* The proposer adds this to the priority for acceptors in other data centres. They then send a
+ * digest in place of a large page. */
+#define REPLI_PRIORITY_ALLOWS_DIGEST 0x80u
 
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
 struct repli_promise {
@@ -339,6 +343,7 @@ struct repli_promise {
     struct base_slice summary; /* for REPLI_PREPARE_SUMMARY; empty: there is no such data */
     struct base_slice page;    /* the requested rows */
     bool has_pages;            /* `page` holds one length-prefixed page per read command */
+    bool is_digest;            /* `page` holds only the model_page_digest() of those bytes */
 };
 static inline const char *repli_promise_describe(const struct repli_promise *p)
 {
@@ -568,8 +573,13 @@ struct repli_vote {
     uint64_t asked_ns;  /* when its request or confirmation was sent */
     bool is_remote;     /* the replica is in another data centre */
     bool is_reachable;  /* used only within one function of probe.c or distance.c */
+    /* A vote that has only the digest of its rows stays REQUESTED (resolve_digests()). */
+    enum { REPLI_PAGE_SETTLED, REPLI_PAGE_MISSING, REPLI_PAGE_FETCHING } page_state;
+    bool has_digest; /* `digest` is that of the rows in the current response */
+    uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     struct base_buf response;
-    struct repli_promise promise; /* borrows from `response` */
+    /* This borrows from `response`. Its page may borrow from that of another vote of the round. */
+    struct repli_promise promise;
 };
 struct repli_round {
     /* Set by the initiator of the round: */
@@ -590,6 +600,9 @@ struct repli_round {
     /* Maintained by the functions below: */
     bool is_slow;        /* the last request or a response to it has travelled in pieces */
     unsigned slow_count; /* the requests of which that is true */
+    bool has_fetched;    /* a replica was asked again for the rows of the last request */
+    /* The PREPARE that asks for them. It is empty unless the last one has allowed digests. */
+    struct base_buf renewal;
     struct model_schema *schema;
     const struct model_table *table; /* belongs to `schema` */
     struct ring_placement *placement;

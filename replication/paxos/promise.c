@@ -8,6 +8,7 @@
 #include "model/page/page.h"
 #include "model/row/condition.h"
 #include "model/row/overwrite/overwrite.h"
+#include "replication/core/pieces.h"
 #include "replication/core/reservations.h"
 #include "replication/lwt/evaluate.h"
 #include "replication/paxos/acceptor_private.h"
@@ -185,6 +186,12 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
 
     request->promise.page = base_buf_view(&request->page);
     request->promise.has_pages = request->has_reads;
+    if (request->allows_digest && repli_is_large_page(repl, request->page.len)) {
+        model_page_digest(request->promise.page, request->digest);
+        request->promise.page = base_slice(request->digest, sizeof request->digest);
+        request->promise.is_digest = true;
+    }
+
     if (request->promise.done < request->stored_done_ballot)
         request->promise.done = request->stored_done_ballot;
 

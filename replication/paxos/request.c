@@ -125,12 +125,14 @@ static bool decode_prepare(struct repli_paxos_request *request, struct base_read
         (flags & REPLI_PREPARE_SUMMARY && !base_get_u64le(in, &since_us)) ||
         (flags & REPLI_PREPARE_LEASE &&
          !(base_get_varint(in, &lease_ms) && base_get_u8(in, &priority))) ||
-        lease_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 || priority > REPLI_PRIORITY_RESOLVER ||
+        lease_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 ||
+        (priority & ~REPLI_PRIORITY_ALLOWS_DIGEST) > REPLI_PRIORITY_RESOLVER ||
         !base_get_bytes(in, &request->read_spec))
         return false;
 
     request->lease_ns = lease_ms * 1000000;
-    request->priority = (enum repli_priority)priority;
+    request->priority = (enum repli_priority)(priority & ~REPLI_PRIORITY_ALLOWS_DIGEST);
+    request->allows_digest = priority & REPLI_PRIORITY_ALLOWS_DIGEST;
     request->holds_leases = flags & REPLI_PREPARE_HOLDS_LEASES;
     request->since_us = (int64_t)since_us;
     request->needs_summary = flags & REPLI_PREPARE_SUMMARY;

@@ -29,7 +29,8 @@ void repli_round_stop(struct repl *repl, struct repli_round *r)
         repli_call_cancel(repl, &vote->call);
         repli_paxos_request_cancel(vote->own);
         vote->own = NULL;
-        vote->is_confirming = false;
+        vote->is_confirming = vote->has_digest = false;
+        vote->page_state = REPLI_PAGE_SETTLED;
         base_buf_reset(&vote->response);
     }
 }
@@ -51,6 +52,7 @@ void repli_round_close(struct repl *repl, struct repli_round *r)
     repli_round_unplan(repl, r);
     base_shared_release(r->value);
     r->value = NULL;
+    base_buf_fini(&r->renewal);
 }
 
 void repli_round_notify_acceptors(struct repl *repl, const struct repli_round *r, uint64_t ballot,
@@ -472,11 +474,86 @@ static void confirm_old_votes(struct repl *repl, struct repli_round *r)
     r->busy--;
 }
 
+/* Returns another vote that has the rows of which `vote` has the digest, or NULL. */
+static const struct repli_vote *find_same_page(struct repli_round *r, const struct repli_vote *vote)
+{
+    for (struct repli_vote *other = r->votes; other < r->votes + r->vote_count; other++) {
+        if (!repli_vote_has_rows(other) && !other->is_confirming)
+            continue;
+
+        if (!other->has_digest)
+            model_page_digest(other->promise.page, other->digest);
+        other->has_digest = true;
+        if (memcmp(other->digest, vote->digest, sizeof vote->digest) == 0)
+            return other;
+    }
+    return NULL;
+}
+
+/* Asks a replica that has sent a digest to give its promise again with the rows, unless another
+ * replica with the same digest is being asked. The response replaces the first one. */
+static void fetch_page(struct repl *repl, struct repli_round *r, struct repli_vote *vote)
+{
+    for (const struct repli_vote *other = r->votes; other < r->votes + r->vote_count; other++)
+        if (other->page_state == REPLI_PAGE_FETCHING &&
+            memcmp(other->digest, vote->digest, sizeof vote->digest) == 0)
+            return;
+
+    REPLI_ROUND_TRACE(repl, r, "member %u: its page is fetched", vote->member);
+    vote->page_state = REPLI_PAGE_FETCHING;
+    r->has_fetched = true;
+    repli_round_start_heartbeats(repl, r);
+
+    const struct ring_member *m = &r->placement->state->members[vote->member];
+    const uint64_t now_ns = repli_now(repl), least_ns = repl->config.conditional_timeout_ns;
+    repli_call_start(repl, &vote->call, (struct repli_peer){m->host_id, m->address},
+                     REPL_LANE_POINT, REPL_VERB_PAXOS_PREPARE, base_buf_view(&r->renewal),
+                     r->deadline_ns > now_ns + least_ns ? r->deadline_ns - now_ns : least_ns);
+}
+
+/* Completes each vote that has only a digest with the equal page of another vote. Until then the
+ * vote does not count, exactly as if its response were still in flight.
+ *
+ * A missing page is fetched at once, because a nearby replica may never respond. If one does
+ * respond with that page, the transfer is cancelled. Rows without a promise cannot be requested
+ * again, so such a vote counts as a rejection. */
+static void resolve_digests(struct repl *repl, struct repli_round *r)
+{
+    r->busy++;
+    for (struct repli_vote *vote = r->votes; vote < r->votes + r->vote_count; vote++) {
+        if (vote->page_state == REPLI_PAGE_SETTLED)
+            continue;
+
+        const struct repli_vote *same = find_same_page(r, vote);
+        if (same) {
+            REPLI_ROUND_TRACE(repl, r, "member %u: its page is that of member %u", vote->member,
+                              same->member);
+            repli_call_cancel(repl, &vote->call);
+            vote->promise.page = same->promise.page;
+            vote->promise.is_digest = false;
+            vote->page_state = REPLI_PAGE_SETTLED;
+            vote->state = vote->promise.agreed ? REPLI_VOTE_AGREED : REPLI_VOTE_ROWS_ONLY;
+        } else if (!vote->promise.agreed) {
+            vote->page_state = REPLI_PAGE_SETTLED;
+            vote->state = REPLI_VOTE_REFUSED;
+        }
+    }
+
+    /* Only a distant round may wait for more than a majority (distance.c). */
+    for (struct repli_vote *vote = r->votes; vote < r->votes + r->vote_count; vote++)
+        if (vote->page_state == REPLI_PAGE_MISSING &&
+            (r->round_trip_ns || !repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)))
+            fetch_page(repl, r, vote);
+    r->busy--;
+}
+
 /* Stores the response to a request other than a confirmation. */
 static void store_response(struct repl *repl, struct repli_vote *vote, int rc,
                            struct base_slice body)
 {
     struct repli_round *r = vote->of;
+    const bool allows_digest =
+        r->renewal.len && vote->is_remote && vote->page_state == REPLI_PAGE_SETTLED;
 
     vote->promise = (struct repli_promise){0};
     base_buf_reset(&vote->response);
@@ -485,7 +562,8 @@ static void store_response(struct repl *repl, struct repli_vote *vote, int rc,
     if ((rc == BASE_OK || rc == BASE_E_NOSPACE) &&
         base_buf_put_slice(&vote->response, body) != BASE_OK)
         rc = BASE_E_NOMEM;
-    if (rc == BASE_OK && !repli_promise_get(base_buf_view(&vote->response), &vote->promise))
+    if (rc == BASE_OK && (!repli_promise_get(base_buf_view(&vote->response), &vote->promise) ||
+                          (vote->promise.is_digest && !allows_digest)))
         rc = BASE_E_CORRUPT;
 
     vote->state = rc != BASE_OK             ? REPLI_VOTE_FAILED
@@ -496,7 +574,7 @@ static void store_response(struct repl *repl, struct repli_vote *vote, int rc,
                       rc != BASE_OK ? base_err_describe(rc)
                                     : repli_promise_describe(&vote->promise));
 
-    if (r->has_rows && body.len > 0 && rc != BASE_E_NOSPACE &&
+    if (r->has_rows && body.len > 0 && rc != BASE_E_NOSPACE && !vote->promise.is_digest &&
         (rc != BASE_OK || repli_vote_has_rows(vote)))
         repli_note_response_size(
             repl, &(struct model_read){.table_id = r->table_id, .pkey = r->pkey}, body.len);
@@ -512,6 +590,13 @@ static void store_response(struct repl *repl, struct repli_vote *vote, int rc,
     vote->is_full = rc == BASE_E_NOSPACE;
     r->has_full_replica |= vote->is_full;
     r->has_partial_vote |= vote->promise.is_partial;
+
+    vote->has_digest = rc == BASE_OK && vote->promise.is_digest;
+    vote->page_state = vote->has_digest ? REPLI_PAGE_MISSING : REPLI_PAGE_SETTLED;
+    if (vote->has_digest) {
+        memcpy(vote->digest, vote->promise.page.data, sizeof vote->digest);
+        vote->state = REPLI_VOTE_REQUESTED;
+    }
 }
 
 void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struct base_slice body)
@@ -521,7 +606,7 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
 
     /* A majority that has been counted stays intact. A transaction reads its promises only when all
      * its partitions have one, and would otherwise overlook an accepted value. */
-    const bool may_confirm = BASE_UNLIKELY(r->is_slow) && !r->busy &&
+    const bool may_confirm = BASE_UNLIKELY(r->is_slow || r->has_fetched) && !r->busy &&
                              !repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
     if (!vote->is_confirming)
         store_response(repl, vote, rc, body);
@@ -530,6 +615,8 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
     else
         vote->state = REPLI_VOTE_FAILED;
 
+    if (r->renewal.len)
+        resolve_digests(repl, r);
     if (may_confirm)
         confirm_old_votes(repl, r);
     if (!r->busy)
@@ -581,23 +668,26 @@ static void on_call_extended(struct repl *repl, struct repli_call *call, uint64_
 }
 
 /* Sends `body` to the live replicas in scope, discarding earlier responses, and then calls
- * `on_response`. The requests expire `grace_ns` after the round's deadline. */
+ * `on_response`. Other data centres get `distant_body` instead, unless that is empty. The requests
+ * expire `grace_ns` after the round's deadline. */
 static void send_requests(struct repl *repl, struct repli_round *r, enum repl_verb verb,
-                          struct base_slice body, struct base_shared *shared, uint64_t grace_ns)
+                          struct base_slice body, struct base_slice distant_body,
+                          struct base_shared *shared, uint64_t grace_ns)
 {
     const uint64_t now = repli_now(repl), left = r->deadline_ns > now ? r->deadline_ns - now : 1;
     struct repli_vote *self = NULL;
-    struct repli_fanout fanout;
+    struct repli_fanout fanout, distant;
 
     r->busy++;
-    r->exceeds_limit = r->is_slow = false;
+    r->exceeds_limit = r->is_slow = r->has_fetched = false;
     r->known_done = r->highest_done;
     repli_round_stop(repl, r);
     if (body.len > REPLI_SMALL_BYTES_MAX)
         repli_round_start_heartbeats(repl, r);
 
     repli_fanout_init(&fanout, verb, body, left + grace_ns);
-    fanout.is_paced = r->heartbeat && repli_timer_is_armed(r->heartbeat);
+    repli_fanout_init(&distant, verb, distant_body, left + grace_ns);
+    fanout.is_paced = distant.is_paced = r->heartbeat && repli_timer_is_armed(r->heartbeat);
     for (size_t i = 0; i < r->vote_count; i++) {
         struct repli_vote *vote = &r->votes[i];
         vote->asked_ns = now;
@@ -611,10 +701,12 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
             vote->call.done = on_peer_response;
             vote->call.extended = on_call_extended;
             vote->call.bytes = shared;
-            repli_fanout_add(repl, &fanout, &vote->call, m);
+            repli_fanout_add(repl, vote->is_remote && distant_body.len ? &distant : &fanout,
+                             &vote->call, m);
         }
     }
     repli_fanout_flush(repl, &fanout);
+    repli_fanout_flush(repl, &distant);
 
     if (self) /* last, because the local disk may be slower than the network */
         repli_paxos_submit_local(repl, verb, body, shared, self);
@@ -622,41 +714,60 @@ static void send_requests(struct repl *repl, struct repli_round *r, enum repl_ve
     r->on_response(repl, r);
 }
 
+static int put_prepare(struct base_buf *body, const struct repli_round *r, unsigned flags,
+                       bool allows_digest, struct base_slice read_spec, struct base_slice mutation)
+{
+    /* The ACCEPT of a distant round needs one round trip, and another acceptor may delay it by one
+     * more. */
+    const uint64_t least_ns = REPLI_PAXOS_LEASE_NS + 2 * r->round_trip_ns;
+
+    base_buf_init(body, SIZE_MAX / 2);
+    base_buf_add_le64(body, r->ballot);
+    base_buf_add_le64(body, r->previous_ballot);
+    base_buf_add_u8(body, (uint8_t)flags);
+    if (flags & REPLI_PREPARE_SUMMARY)
+        base_buf_add_le64(body, (uint64_t)r->since_us);
+    if (flags & REPLI_PREPARE_LEASE) {
+        base_buf_add_varint(body, (r->lease_ns > least_ns ? r->lease_ns : least_ns) / 1000000);
+        base_buf_add_u8(
+            body, (uint8_t)(r->priority | (allows_digest ? REPLI_PRIORITY_ALLOWS_DIGEST : 0u)));
+    }
+    base_buf_add_bytes(body, read_spec);
+    base_buf_add_slice(body, mutation);
+    return base_buf_end(body);
+}
+
 int repli_round_prepare(struct repl *repl, struct repli_round *r, unsigned flags,
                         struct base_slice read_spec, struct base_slice mutation)
 {
-    struct base_buf body;
+    struct base_buf body, distant_body = {0};
 
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     r->has_rows = read_spec.len > 0;
 
-    /* The ACCEPT of a distant round needs one round trip, and another acceptor may delay it by one
-     * more. A confirmation with a lease would be a renewal. */
+    /* A distant round asks for a longer lease. A confirmation with a lease would be a renewal. */
     r->round_trip_ns = repli_round_estimate_round_trip_ns(repl, r);
-    const uint64_t least_ns = REPLI_PAXOS_LEASE_NS + 2 * r->round_trip_ns;
     if (r->round_trip_ns && !(flags & REPLI_PREPARE_CONFIRM))
         flags |= REPLI_PREPARE_LEASE;
 
-    base_buf_init(&body, SIZE_MAX / 2);
-    base_buf_add_le64(&body, r->ballot);
-    base_buf_add_le64(&body, r->previous_ballot);
-    base_buf_add_u8(&body, (uint8_t)flags);
-    if (r->has_summaries)
-        base_buf_add_le64(&body, (uint64_t)r->since_us);
-    if (flags & REPLI_PREPARE_LEASE) {
-        base_buf_add_varint(&body, (r->lease_ns > least_ns ? r->lease_ns : least_ns) / 1000000);
-        base_buf_add_u8(&body, (uint8_t)r->priority);
-    }
-    base_buf_add_bytes(&body, read_spec);
-    base_buf_add_slice(&body, mutation);
+    const bool allows_digest = repl->has_several_dcs && !r->serial.local_only && r->has_rows &&
+                               (flags & REPLI_PREPARE_LEASE) &&
+                               repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
+    base_buf_fini(&r->renewal);
+    int rc = put_prepare(&body, r, flags, false, read_spec, mutation);
+    if (rc == BASE_OK && allows_digest)
+        rc = put_prepare(&distant_body, r, flags, true, read_spec, mutation);
+    if (rc == BASE_OK && allows_digest)
+        rc = put_prepare(&r->renewal, r, flags | REPLI_PREPARE_CONFIRM, false, read_spec, mutation);
 
-    const int rc = base_buf_end(&body);
     if (rc == BASE_OK)
-        send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body), NULL,
+        send_requests(repl, r, REPL_VERB_PAXOS_PREPARE, base_buf_view(&body),
+                      base_buf_view(&distant_body), NULL,
                       flags & (REPLI_PREPARE_DEEP | REPLI_PREPARE_CONFIRM)
                           ? 0
                           : repli_round_get_grace_max_ns(repl, r));
     base_buf_fini(&body);
+    base_buf_fini(&distant_body);
     return rc;
 }
 
@@ -671,9 +782,10 @@ int repli_round_send_value(struct repl *repl, struct repli_round *r, enum repl_v
     body.len = REPLI_BALLOT_LEN + value.len;
     struct base_slice bytes = base_buf_view(&body);
     r->has_rows = r->has_competitor = false;
+    base_buf_fini(&r->renewal);
     base_shared_release(r->value);
     r->value = base_buf_share(&body);
     r->value_bytes = base_slice(bytes.data + REPLI_BALLOT_LEN, bytes.len - REPLI_BALLOT_LEN);
-    send_requests(repl, r, verb, bytes, r->value, 0);
+    send_requests(repl, r, verb, bytes, (struct base_slice){0}, r->value, 0);
     return BASE_OK;
 }

@@ -194,6 +194,45 @@ TEST_LOOP(distant_serial_read_passes_steady_writes, 1, 5)
     wt_end();
 }
 
+/* Two of five replicas are near the proposer, whose condition reads a large row. If they have that
+ * row, no copy of it crosses the link. If they have missed it or are silent, one copy does. */
+TEST_LOOP(promises_carry_a_large_row_at_most_once, 0, 3)
+{
+    enum { CURRENT, OUTDATED, SILENT };
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = 6, .dcs = 2, .rf = 3, .last_rf = 2, .tune = tune});
+    wt_start_all();
+
+    size_t owners[6], proposer = FAR + (FAR + 2) + (FAR + 4);
+    const size_t owner_count = wt_owners(NEAR, KEY, owners);
+    for (size_t node = 0; node < 6 && _i == OUTDATED; node++) {
+        repl_hints_enable(w.nodes[node].repl, false);
+        if (node % 2 == FAR)
+            wt_isolate(node, true);
+    }
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_int_eq(wt_put(NEAR, KEY, 1, get_text(VALUE_BYTES), BASE_CL_LOCAL_QUORUM), BASE_OK);
+    for (size_t node = FAR; node < 6; node += 2)
+        wt_isolate(node, false);
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    /* The proposer is the node of its data centre that is no replica. */
+    for (size_t i = 0; i < owner_count; i++) {
+        proposer -= owners[i] % 2 == FAR ? owners[i] : 0;
+        if (owners[i] % 2 == FAR && _i == SILENT)
+            wt_isolate(owners[i], true);
+    }
+
+    const uint64_t began_ns = w.now_ns;
+    wt_init_if_not_exists(&t, proposer, KEY, "again");
+    wt_begin(&t, proposer);
+    ck_assert_int_eq(wt_finish(&t), BASE_E_CONDITION);
+    ck_assert_uint_gt(t.current.len, VALUE_BYTES);
+    ck_assert_uint_lt(w.now_ns - began_ns, _i == CURRENT ? TRANSFER_NS / 8 : 7 * TRANSFER_NS / 4);
+    wt_write_fini(&t);
+    wt_end();
+}
+
 /* Starts an LWT that changes the second row, on the condition that the first one is missing. */
 static void begin_update(struct wt_write *t, int number)
 {
