@@ -6,6 +6,9 @@
 
 #include "base/bytes.h"
 
+/* The largest delta, and the largest page that one can stand for. */
+#define MODEL_PAGE_DELTA_BYTES_MAX ((size_t)8 << 20)
+
 /* The chunks of a basis. The owner zeroes the struct before its first use. */
 struct model_page_basis {
     struct model_page_chunk *chunks; /* ascending by hash; they borrow from the page */

@@ -331,6 +331,7 @@ static void start_partition_fetch(struct read_state *s)
     f->lane = REPL_LANE_POINT;
     f->copies = false;
     f->is_repair = false;
+    f->is_repeat = s->has_merged;
     f->compare = read->is_catch_up ? skip_read_repair : NULL;
     f->memory = &s->memory;
     f->done = on_partition_fetched;

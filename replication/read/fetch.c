@@ -23,7 +23,9 @@
  * without these restrictions.
  *
  * Anti-entropy repair requests all pages but the first as deltas against that one. If it expects a
- * mismatch, it does so already in FIRST, in place of the digests (docs/decisions/0160).
+ * mismatch, it does so already in FIRST, in place of the digests (docs/decisions/0160). A read that
+ * needs another data centre also requests deltas if its pages are large. Its basis is the page from
+ * FIRST, or the result of the previous round if a SERIAL read is being repeated.
  *
  * Invariants:
  *  1. A member gets at most one request for each kind of response, and `next_member` only grows.
@@ -36,6 +38,7 @@
 #include "model/schema/database.h"
 #include "model/schema/tombstone_gc.h"
 #include "model/type/key.h"
+#include "replication/core/pieces.h"
 #include "replication/core/reservations.h"
 #include "replication/gossip/gossip.h"
 #include "replication/read/read.h"
@@ -194,13 +197,14 @@ static void on_contact_response(struct repli_contact *c, struct base_slice body)
         memcpy(c->digest, body.data, sizeof c->digest);
         c->has_digest = true;
     } else {
-        repli_note_response_size(f->repl, &f->request.cmd, body.len);
-        if (!repli_charge_response(f->repl, f->memory, body.len)) {
+        const int rc = accept_page(c);
+        const size_t len = c->page.len > body.len ? c->page.len : body.len; /* a delta has grown */
+        repli_note_response_size(f->repl, &f->request.cmd, len);
+        if (!repli_charge_response(f->repl, f->memory, len)) {
             f->lacks_memory = true;
             return;
         }
 
-        const int rc = accept_page(c);
         if (rc != BASE_OK) {
             mark_contact_failed(c, rc, rc == BASE_E_CORRUPT ? "malformed page" : NULL);
             return;
@@ -457,7 +461,7 @@ static bool encode_request(struct repli_fetch *f)
  * request too if `resend_pending` is set, and are otherwise ignored. */
 static void request_pages(struct repli_fetch *f, bool all, bool resend_pending)
 {
-    if (all)
+    if (all && !f->is_basis_previous)
         f->request.signature.len = 0; /* the basis is about to be overwritten */
     if (!encode_request(f))
         return;
@@ -499,13 +503,27 @@ static struct repli_contact *find_page(const struct repli_fetch *f)
     return c;
 }
 
-/* Lets further pages arrive as deltas against one that has arrived, if the cluster and memory
- * allow. The caller must encode the request again. */
-static void allow_deltas(struct repli_fetch *f)
+/* Lets further pages arrive as deltas against `page`, if there is no basis yet and the cluster and
+ * memory allow. The caller must encode the request again. */
+static void allow_deltas(struct repli_fetch *f, const struct base_buf *page)
 {
     if (!f->request.signature.len && repl_has_feature(f->repl, REPL_FEATURE_PAGE_DELTAS) &&
-        model_page_basis_set(&f->basis, base_buf_view(&find_page(f)->page)) == BASE_OK)
+        model_page_basis_set(&f->basis, base_buf_view(page)) == BASE_OK)
         f->request.signature = base_buf_view(&f->basis.signature);
+}
+
+/* Returns whether `page` is large, and its like would come from another data centre. Reads by index
+ * or by rank are excluded, because their later phases replace the basis. */
+static bool is_distant_and_large(const struct repli_fetch *f, const struct base_buf *page)
+{
+    if (!repli_is_large_page(f->repl, page->len) || page->len > MODEL_PAGE_DELTA_BYTES_MAX ||
+        f->request.by_index || f->request.rank.count || f->request.cmd.unrepaired_s)
+        return false;
+
+    for (size_t i = 0; i < f->required && i < f->member_count; i++)
+        if (repli_is_remote(f->repl, &f->ring->members[f->members[i]]))
+            return true;
+    return false;
 }
 
 /* Copies the page to the contacts that have sent its digest, so that they need not read again. */
@@ -539,8 +557,10 @@ static void begin_full_read(struct repli_fetch *f, const struct repli_contact *p
 
     f->mismatched_bytes = page->page.len;
     if (f->is_repair && !is_incomplete) {
-        allow_deltas(f);
+        allow_deltas(f, &find_page(f)->page);
         share_page(f, page);
+    } else if (!is_incomplete && is_distant_and_large(f, &page->page)) {
+        allow_deltas(f, &page->page);
     }
     request_pages(f, is_incomplete, false);
 }
@@ -809,7 +829,7 @@ static void contact_more_replicas(struct repli_fetch *f, struct tally *t)
     }
 
     if (f->expects_mismatch && !full && t->pages && !f->request.signature.len) {
-        allow_deltas(f);
+        allow_deltas(f, &find_page(f)->page);
         if (!encode_request(f))
             return;
     }
@@ -870,7 +890,7 @@ static void step_requests(struct repli_fetch *f)
     bool full = f->phase != REPLI_FETCH_FIRST;
 
     if (f->by_row_keys && t.pages && t.pages < t.responded && !t.pending) {
-        allow_deltas(f);
+        allow_deltas(f, &find_page(f)->page);
         request_pages(f, false, false);
         return;
     }
@@ -916,6 +936,10 @@ static void begin_digest_read(struct repli_fetch *f)
     f->failures = 0;
     base_err_clear(&f->err);
 
+    if (f->is_repeat && is_distant_and_large(f, &f->page)) {
+        allow_deltas(f, &f->page);
+        f->is_basis_previous = f->request.signature.len > 0;
+    }
     if (!encode_request(f))
         return;
 

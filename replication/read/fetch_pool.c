@@ -106,6 +106,8 @@ void repli_fetch_stop(struct repli_fetch *f)
     base_buf_reset(&f->body);
     if (f->basis.chunks)
         model_page_basis_fini(&f->basis);
+    f->request.signature = (struct base_slice){0};
+    f->is_repeat = f->is_basis_previous = false;
     f->phase = REPLI_FETCH_FINISHED;
 }
 

@@ -153,6 +153,7 @@ struct repli_fetch {
     bool omits_replicas;
     uint64_t deadline_ns;
     enum repl_lane lane;
+    bool is_repeat; /* `page` holds the result of an earlier round of the same request */
     bool copies, is_repair, expects_mismatch; /* as in struct repl_read */
     /* The position among the command's filters of the one whose index is used, when several have an
      * index and replicas are compared. SIZE_MAX if not chosen yet. The caller passes it on to the
@@ -209,6 +210,7 @@ struct repli_fetch {
     struct base_buf horizon;       /* the rank from which `row_keys` may lack rows, or empty */
     struct base_buf merged;        /* the merge of pages that differ */
     struct model_page_basis basis; /* a contact's page, while `request` has its signature */
+    bool is_basis_previous; /* the basis is `page` instead, which lasts until the fetch ends */
     /* The timers for the deadline and for the speculative retry. */
     struct repli_timer timer, speculation;
     /* `is_stepping` is set while the state machine is running, and `needs_step` if it must make

@@ -194,6 +194,37 @@ TEST_LOOP(distant_serial_read_passes_steady_writes, 1, 5)
     wt_end();
 }
 
+/* The reader's replicas have missed a write that changed only the start of a large value. */
+TEST_LOOP(distant_read_fetches_only_the_changes_of_a_large_row, 0, 2)
+{
+    static char text[VALUE_BYTES / 4];
+    uint64_t random = 1;
+    for (size_t i = 0; i + 1 < sizeof text; i++)
+        text[i] = (char)('a' + ((random = random * 6364136223846793005u + 1) >> 60));
+
+    wt_init(&(struct wt_options){
+        .nodes = 6, .dcs = 2, .rf = 3, .last_rf = 2, .read_repair = "NONE", .tune = tune});
+    wt_start_all();
+    ck_assert_int_eq(wt_put(NEAR, KEY, 1, text, BASE_CL_LOCAL_QUORUM), BASE_OK);
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    for (size_t node = 0; node < 6; node++) {
+        repl_hints_enable(w.nodes[node].repl, false);
+        if (node % 2 == FAR)
+            wt_isolate(node, true);
+    }
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_int_eq(wt_put(NEAR, KEY, 1, text + 1, BASE_CL_LOCAL_QUORUM), BASE_OK);
+    for (size_t node = FAR; node < 6; node += 2)
+        wt_isolate(node, false);
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    const uint64_t began_ns = w.now_ns;
+    ck_assert_mem_eq(wt_look(FAR, KEY, _i ? BASE_CL_SERIAL : BASE_CL_QUORUM), text + 1, 16);
+    ck_assert_uint_lt(w.now_ns - began_ns, 3 * CLUSTER_S * sizeof text / LINK_BYTES_S / 4);
+    wt_end();
+}
+
 /* Two of five replicas are near the proposer, whose condition reads a large row. If they have that
  * row, no copy of it crosses the link. If they have missed it or are silent, one copy does. */
 TEST_LOOP(promises_carry_a_large_row_at_most_once, 0, 3)
