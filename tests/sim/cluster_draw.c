@@ -213,8 +213,9 @@ static void draw_operators(struct run *r, const struct settings *s, uint64_t see
     r->world.upgrades = rng_one_in(&rng, 4);
     if (r->world.upgrades)
         r->world.config.versions.greatest = BASE_VERSION_LEAST;
-    /* Some runs with small pages also send messages in pieces. */
-    if (r->world.config.page_size_bytes % 4 == 1)
+    /* Some runs with small pages also send messages in pieces. So do half of those with several
+     * data centres, whose pages then count as large and cross as digests or deltas. */
+    if (r->world.config.page_size_bytes % 4 == 1 || (r->world.dcs > 1 && seed % 2 == 1))
         r->world.config.message_size_max = 1024;
     if (r->world.config.page_size_bytes % 3 == 1 && !s->canary)
         r->world.config.view_updates_size_max = 100; /* most view updates need several pieces */
