@@ -63,10 +63,10 @@ int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *afte
                             "cannot take the automatic snapshot, so nothing was removed: %s; "
                             "correct that, or alter the table WITH allow_auto_snapshot = false",
                             base_err_text(err));
-    if (rc != BASE_E_NOSPACE)
+    if (rc != BASE_E_NOSPACE) /* the remedy comes first, because `status` may cut long paths off */
         return base_err_set(err, rc,
-                            "cannot take the automatic snapshot: %s; correct that, or restart the "
-                            "node with auto_snapshot: false",
+                            "cannot take the automatic snapshot (correct the cause, or restart the "
+                            "node with auto_snapshot: false): %s",
                             base_err_text(err));
 
     /* The cluster has already chosen the change, and it may be the way to free the disk. */

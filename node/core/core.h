@@ -263,8 +263,7 @@ void nodei_schema_follow(struct node *node, struct model_schema *schema);
 /* Applies a log entry that the cluster has chosen (REPL_META_APPEND), or installs a metadata
  * snapshot in place of the local log (REPL_META_INSTALL). On success the change is durable, applied
  * to the store and published. */
-BASE_MUST int nodei_schema_append(struct node *node, const struct repl_meta_op *op,
-                                  struct base_err *err);
+BASE_MUST int nodei_schema_append(struct node *node, struct repl_meta_op *op, struct base_err *err);
 /* Appends `entry` to the catalog's log, applies `change` to the store and publishes `after`, which
  * is borrowed. `ring` is the encoded membership after the change, or empty. The caller holds
  * ddl_mutex. */

@@ -832,7 +832,7 @@ static void update_write_errors(struct node *node, const struct model_schema *be
     }
 }
 
-int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct base_err *err)
+int nodei_schema_append(struct node *node, struct repl_meta_op *op, struct base_err *err)
 {
     struct base_buf ring;
     base_buf_init(&ring, NODE_CHANGE_SIZE_MAX);
@@ -857,10 +857,13 @@ int nodei_schema_append(struct node *node, const struct repl_meta_op *op, struct
         rc = finish_deferred_work(node, err);
 
     node->ddl_wait = "taking a snapshot";
+    op->failure_reason = NULL;
     /* A node that replays the log before it joins has no rows to save. */
     if (rc == BASE_OK && !is_published && op->ring_before &&
-        ring_member_find(op->ring_before, node->identity.host_id) >= 0)
+        ring_member_find(op->ring_before, node->identity.host_id) >= 0) {
         rc = nodei_auto_snapshot_begin(node, op->schema_after, err);
+        op->failure_reason = rc == BASE_OK ? NULL : "the snapshot has failed";
+    }
 
     node->ddl_wait = "discarding stale rows";
     if (rc == BASE_OK && !is_published)

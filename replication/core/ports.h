@@ -301,6 +301,7 @@ struct repl_meta_op {
     /* A failed APPEND or INSTALL is repeated unchanged, so all its steps must be idempotent. */
     int rc;
     struct base_err err;
+    const char *failure_reason; /* a static phrase for the metric, or NULL if `rc` says enough */
     void *ctx;
     struct repl_meta_op *next;
 };

@@ -108,8 +108,7 @@ void repli_freshness_report(const struct repl *repl, struct base_degraded *repor
     if (repli_learner_get_failure(repl)) {
         base_degraded_add(report, BASE_DEGRADED_METADATA_STALE, "%s",
                           repli_learner_get_failure(repl));
-        repl_report_metadata_delay(&m->learner.append, base_err_describe(m->learner.failure_rc),
-                                   report);
+        repl_report_metadata_delay(&m->learner.append, m->learner.failure_reason, report);
     }
 
     if (f->wanted_epoch <= repl_epoch(repl) ||

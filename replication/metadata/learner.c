@@ -139,10 +139,11 @@ const char *repli_learner_get_failure(const struct repl *repl)
 static void schedule_retry(struct repl *repl)
 {
     struct repli_learner *l = learner_of(repl);
-    snprintf(l->failure, sizeof l->failure, "cannot persist %s %llu: %.180s",
+    snprintf(l->failure, sizeof l->failure, "cannot persist %s %llu: %.440s",
              l->append.kind == REPL_META_INSTALL ? "the metadata at epoch" : "metadata entry",
              (unsigned long long)l->current->epoch, base_err_message(&l->append.err, l->append.rc));
-    l->failure_rc = l->append.rc;
+    l->failure_reason =
+        l->append.failure_reason ? l->append.failure_reason : base_err_describe(l->append.rc);
     if (l->failures++ == 0)
         base_logf(repl->ports.log, BASE_LOG_ERROR, "%s; retrying until it succeeds", l->failure);
     const uint64_t wait_ns = WAIT_MIN_NS * l->failures;

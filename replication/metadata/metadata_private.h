@@ -194,8 +194,8 @@ struct repli_learner {
     bool is_applying;             /* guards apply_pending() against recursion */
     struct repli_timer retry;     /* after a failed `append`, or when memory ran out */
     unsigned failures;            /* failed attempts of `append` for the current entry */
-    int failure_rc;               /* code of the last failure */
-    char failure[256];            /* message of the last failure */
+    const char *failure_reason;   /* static phrase for the last failure */
+    char failure[512];            /* message of the last failure */
     uint64_t failed_to_apply;     /* the last entry that failed to apply */
     unsigned apply_failures;      /* consecutive failures of that entry */
     /* Fetching missing entries. */
