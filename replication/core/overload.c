@@ -1,7 +1,8 @@
 /* Overload control (overload.h): adaptive concurrency limits, a time slice, and a fair queue.
  *
  * Waiting tickets form a tree. Its levels are the classes, their clients, their connections and
- * their statements, and each level is served round-robin. A queue is in the tree only while it has tickets below it.
+ * their statements, and each level is served round-robin. A queue is in the tree only while it has
+ * tickets below it.
  *
  * A request that runs entirely on the loop is never concurrent with another, so no limit would hold
  * it back. Requests therefore start for at most SLICE_NS in one iteration of the loop. The loop

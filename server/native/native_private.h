@@ -95,7 +95,7 @@ struct serveri_prepared *serveri_prepared_find(struct serveri_prepared_cache *ca
                                                struct node *node,
                                                const struct auth_principal *principal,
                                                struct base_slice id);
-/* Returns the summary of the statement with this id, or NULL. It is valid until the cache changes. */
+/* Returns the summary of a cached statement, or NULL. It is valid until the cache changes. */
 const struct cql_summary *serveri_prepared_get_summary(struct serveri_prepared_cache *cache,
                                                        const struct auth_principal *principal,
                                                        struct base_slice id);
