@@ -17,7 +17,7 @@
 
 #include "net/net_private.h"
 
-enum { BACKLOG = 1024, TLS_FIRST_BYTE = 0x16 };
+enum { BACKLOG = 1024, TLS_FIRST_BYTE = 0x16, RECORDS_PER_READ_MAX = 1024 };
 
 struct net_stream_server {
     struct net_loop *loop;
@@ -35,6 +35,7 @@ struct net_stream_tls {
     struct neti_tls_connection *link; /* the certificates that this connection uses */
     struct net_hook hook;             /* delivers data that GnuTLS has buffered (invariant 2) */
     bool has_unsent_record;           /* GnuTLS holds an unsent record, which must be sent first */
+    bool has_ended;                   /* no more input will arrive */
     bool broken; /* the session failed; reads and writes return NET_STREAM_END */
 };
 
@@ -313,33 +314,44 @@ size_t net_stream_count_arrived(const struct net_stream *stream)
     return ioctl(stream->watch.fd, FIONREAD, &count) == 0 && count > 0 ? (size_t)count : 0;
 }
 
-ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
+/* Returns whether the next read has a result for which the socket may not become readable. */
+static bool has_buffered_input(const struct net_stream_tls *tls)
 {
-    struct net_stream_tls *tls = stream->tls;
-    ssize_t n;
-    BASE_ASSERT(size > 0);
+    return tls->has_ended || gnutls_record_check_pending(tls->session) > 0;
+}
 
-    if (!tls) {
-        do
-            n = recv(stream->watch.fd, out, size, 0);
-        while (n < 0 && errno == EINTR);
-        return n > 0 ? n : n < 0 && errno == EAGAIN ? 0 : NET_STREAM_END;
+/* Implements net_stream_read() for a TLS connection. GnuTLS returns one record at a time, and some
+ * drivers send a record for each request. Reading only one would leave an overload in the socket,
+ * where its age is unknown. */
+static ssize_t read_tls(struct net_stream_tls *tls, uint8_t *out, size_t size)
+{
+    size_t len = 0;
+    for (int i = 0; i < RECORDS_PER_READ_MAX && len < size && !tls->has_ended; i++) {
+        const ssize_t n = gnutls_record_recv(tls->session, out + len, size - len);
+        if (n < 0 && n != GNUTLS_E_INTERRUPTED && !gnutls_error_is_fatal((int)n))
+            break;
+
+        len += n > 0 ? (size_t)n : 0;
+        tls->broken = n < 0 && n != GNUTLS_E_INTERRUPTED;
+        tls->has_ended = tls->broken || n == 0;
     }
 
-    if (tls->broken)
-        return NET_STREAM_END;
+    if (len && has_buffered_input(tls) && (tls->stream->wanted & NET_READABLE))
+        net_loop_schedule_hook(tls->stream->server->loop, &tls->hook);
+    return len || !tls->has_ended ? (ssize_t)len : NET_STREAM_END;
+}
+
+ssize_t net_stream_read(struct net_stream *stream, void *out, size_t size)
+{
+    BASE_ASSERT(size > 0);
+    if (stream->tls)
+        return stream->tls->broken ? NET_STREAM_END : read_tls(stream->tls, out, size);
+
+    ssize_t n;
     do
-        n = gnutls_record_recv(tls->session, out, size);
-    while (n == GNUTLS_E_INTERRUPTED);
-    if (n == GNUTLS_E_AGAIN || (n < 0 && !gnutls_error_is_fatal((int)n)))
-        return 0;
-
-    tls->broken = n < 0;
-
-    /* GnuTLS may hold decrypted data for which the socket will not become readable again. */
-    if (n > 0 && gnutls_record_check_pending(tls->session) > 0 && (stream->wanted & NET_READABLE))
-        net_loop_schedule_hook(stream->server->loop, &tls->hook);
-    return n > 0 ? n : NET_STREAM_END;
+        n = recv(stream->watch.fd, out, size, 0);
+    while (n < 0 && errno == EINTR);
+    return n > 0 ? n : n < 0 && errno == EAGAIN ? 0 : NET_STREAM_END;
 }
 
 /* Implements net_stream_write() for a TLS connection. */
@@ -381,8 +393,7 @@ int net_stream_set_interest(struct net_stream *stream, int events, struct base_e
     stream->wanted = (uint8_t)events;
     if (stream->handshaking)
         return BASE_OK;
-    if (stream->tls && (events & NET_READABLE) &&
-        gnutls_record_check_pending(stream->tls->session) > 0)
+    if (stream->tls && (events & NET_READABLE) && has_buffered_input(stream->tls))
         net_loop_schedule_hook(stream->server->loop, &stream->tls->hook);
     return update_watch(stream, events, err);
 }
