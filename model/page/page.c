@@ -306,10 +306,10 @@ bool model_page_check(struct base_slice page, bool reversed, struct model_page_e
 
 struct base_slice model_page_take_record(struct base_reader *in)
 {
-    const uint8_t *const start = in->next;
+    const uint8_t *const start = in->next, *const end = in->end;
     struct record record;
     if (!get_record(in, &record))
-        in->next = in->end;
+        in->next = in->end = end; /* a reader that has failed points elsewhere */
     return base_slice(start, (size_t)(in->next - start));
 }
 

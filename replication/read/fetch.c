@@ -513,11 +513,13 @@ static void allow_deltas(struct repli_fetch *f, const struct base_buf *page)
 }
 
 /* Returns whether `page` is large, and its like would come from another data centre. Reads by index
- * or by rank are excluded, because their later phases replace the basis. */
+ * or by rank are excluded, because their later phases replace the basis. Replicas of 0.8.0 cannot
+ * encode a delta of a page that has a content digest. */
 static bool is_distant_and_large(const struct repli_fetch *f, const struct base_buf *page)
 {
     if (!repli_is_large_page(f->repl, page->len) || page->len > MODEL_PAGE_DELTA_BYTES_MAX ||
-        f->request.by_index || f->request.rank.count || f->request.cmd.unrepaired_s)
+        f->request.by_index || f->request.rank.count || f->request.cmd.unrepaired_s ||
+        !repl_has_feature(f->repl, REPL_FEATURE_SLOW_LINKS))
         return false;
 
     for (size_t i = 0; i < f->required && i < f->member_count; i++)

@@ -477,6 +477,28 @@ TEST(delta_restores_its_page)
     base_buf_fini(&delta);
 }
 
+/* A replica encodes a page together with the content digest that follows it, which is no record. */
+TEST_LOOP(delta_covers_bytes_after_the_page, 0, 8)
+{
+    const uint8_t digest[MODEL_PAGE_DIGEST_LEN] = {(uint8_t)_i, 100};
+    struct model_page_basis basis = {0};
+    struct base_buf page, delta;
+    put_numbered_rows(&page, 500);
+    put_numbered_rows(&delta, 500);
+    ck_assert_int_eq(base_buf_put(&delta, digest, sizeof digest), BASE_OK);
+    ck_assert_int_eq(model_page_basis_set(&basis, base_buf_view(&page)), BASE_OK);
+
+    model_page_encode_delta(&delta, base_buf_view(&basis.signature));
+    ck_assert_uint_lt(delta.len, page.len / 4);
+    ck_assert_int_eq(model_page_apply_delta(&basis, &delta), BASE_OK);
+    ck_assert_int_eq(base_buf_put(&page, digest, sizeof digest), BASE_OK);
+    ck_assert(base_slice_equal(base_buf_view(&delta), base_buf_view(&page)));
+
+    model_page_basis_fini(&basis);
+    base_buf_fini(&page);
+    base_buf_fini(&delta);
+}
+
 /* Returns whether a page is accepted whose second partition has this key and row. */
 static bool is_accepted(struct base_slice pkey, struct base_slice row)
 {
