@@ -459,8 +459,8 @@ TEST(counter_updates_survive_rolling_restart)
     for (int i = 0; i < STOPS; i++) {
         close_member(i % MEMBERS);
         OK(open_member(i % MEMBERS));
-        wait_for(i % MEMBERS, MEMBERS);
-        wait_for((i + 1) % MEMBERS, MEMBERS);
+        for (int member = 0; member < MEMBERS; member++) /* The client may ask any of them. */
+            wait_for(member, MEMBERS);
         stops_with_doubts += atomic_exchange(&has_new_doubt, false);
     }
     counting = false;
