@@ -114,6 +114,8 @@ liblsm_la_SOURCES = \
 	lsm/manifest/repaired_ranges.c \
 	lsm/memtable/btree.c \
 	lsm/memtable/btree.h \
+	lsm/memtable/filter.c \
+	lsm/memtable/filter.h \
 	lsm/memtable/index_trees.c \
 	lsm/memtable/memtable.c \
 	lsm/memtable/memtable.h \
@@ -127,6 +129,7 @@ liblsm_la_SOURCES = \
 	lsm/read/large_rows.c \
 	lsm/read/log_copy.h \
 	lsm/read/lookahead.c \
+	lsm/read/partition.c \
 	lsm/read/read.c \
 	lsm/read/read_by_index.c \
 	lsm/read/read_by_rank.c \

@@ -254,6 +254,14 @@ uint64_t lsm_estimate_row_size(struct lsm_store *store, const struct model_read 
 /* Estimates the bytes by which the memtables grow beyond the size of `group` if its mutations are
  * written. A change to a row in a memtable copies the whole row. Never blocks. [loop] */
 uint64_t lsm_estimate_write_growth(struct lsm_store *store, struct base_slice group);
+/* Points a source that lsm_read_at() has opened at a snapshot at another partition or other slices
+ * of the same table. That saves pinning the table's state again. The new `cmd` replaces the old
+ * one, must name a partition, and must not have filters, row keys or a rank. The old command may
+ * already have been overwritten. Returns STALE, without a message, if the caller must open a new
+ * read instead: the source has released its pins (see model_read.keeps_pins), it has no snapshot,
+ * or the table has fences. After NOMEM, the source has released its pins. */
+BASE_MUST int lsm_read_move(struct model_source *source, const struct model_read *cmd,
+                            struct base_err *err);
 /* Releases everything that a source from lsm_read pins (memtables, SSTables, blocks, extra sources)
  * but keeps its memory, so that it can be passed as `reuse` to a later lsm_read. The source returns
  * no more data afterwards. close() frees it. */

@@ -32,6 +32,7 @@
 #include "lsm/activity/activity.h"
 #include "lsm/cache/caches.h"
 #include "lsm/cdc/capture.h"
+#include "lsm/core/clustering_bounds.h"
 #include "lsm/fence.h"
 #include "lsm/manifest/manifest.h"
 #include "lsm/output/output.h"
@@ -76,6 +77,7 @@ struct lsmi_version {
      * empty. Runs serve only reads, and are unrelated to the levels of a compaction strategy. */
     size_t run_count;
     struct lsmi_run_file **runs;
+    struct lsmi_clustering_bounds bounds; /* of all SSTables together */
 };
 
 /* Returns the first file of a run that does not end before `token`, or else the last file. */

@@ -104,8 +104,12 @@ struct lsmi_version *lsmi_version_new(const struct lsmi_version *from,
     BASE_ASSERT(next->sstable_count + change.removed_count == from->sstable_count);
     for (size_t i = 0; i < change.added_count; i++)
         next->sstables[next->sstable_count++] = lsmi_sst_acquire(change.added[i]);
-    for (size_t i = 0; i < next->sstable_count; i++)
+
+    next->bounds = next->sstable_count ? next->sstables[0]->bounds : next->bounds;
+    for (size_t i = 0; i < next->sstable_count; i++) {
         next->sstable_bytes += next->sstables[i]->info.file_size;
+        lsmi_bounds_extend(&next->bounds, &next->sstables[i]->bounds);
+    }
 
     build_runs(next);
     return next;

@@ -65,6 +65,8 @@ libmodel_la_SOURCES = \
 	model/row/mutation.h \
 	model/row/nearest.c \
 	model/row/nearest.h \
+	model/row/partition_merge.c \
+	model/row/partition_merge.h \
 	model/row/rank.c \
 	model/row/rank.h \
 	model/row/ranking.c \

@@ -55,6 +55,22 @@ bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct m
     return false;
 }
 
+void lsmi_bounds_extend(struct lsmi_clustering_bounds *bounds,
+                        const struct lsmi_clustering_bounds *other)
+{
+    if (!bounds->below.len || !other->below.len) {
+        *bounds = (struct lsmi_clustering_bounds){0};
+        return;
+    }
+
+    if (base_slice_compare(lsmi_key_prefix_view(&other->below),
+                           lsmi_key_prefix_view(&bounds->below)) < 0)
+        bounds->below = other->below;
+    if (base_slice_compare(lsmi_key_prefix_view(&other->above),
+                           lsmi_key_prefix_view(&bounds->above)) > 0)
+        bounds->above = other->above;
+}
+
 struct base_slice lsmi_bounds_encode(const struct lsmi_clustering_bounds *bounds,
                                      uint8_t out[LSMI_BOUNDS_ENCODED_MAX])
 {

@@ -36,6 +36,9 @@ struct lsmi_clustering_bounds lsmi_bounds_finish(const struct lsmi_bounds_collec
 
 /* Returns false if a file with these bounds has no data for the slices. */
 bool lsmi_bounds_may_match(const struct lsmi_clustering_bounds *bounds, struct model_slices slices);
+/* Widens `bounds` so that they include `other`. If either is empty, so is the result. */
+void lsmi_bounds_extend(struct lsmi_clustering_bounds *bounds,
+                        const struct lsmi_clustering_bounds *other);
 
 /* Encodes the bounds for the metadata section (docs/formats/sstable.md) and returns a view of
  * `out`. */

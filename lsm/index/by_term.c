@@ -20,8 +20,8 @@
 #include "model/row/index_terms.h"
 #include "model/type/key.h"
 
-/* Most shards have no key of a rare term, so the first page from each is short. */
-enum { FIRST_PAGE_KEYS = 4, PAGE_KEYS = 64, EXACT_COUNT_MAX = 256, INPUT_MEMORY_MIN = 1024 };
+enum { PAGE_KEYS = 64, EXACT_COUNT_MAX = 256, INPUT_MEMORY_MIN = 1024 };
+enum { KEPT_ARENA_BYTES_MAX = 16 << 10 }; /* a lookup with more is not kept as the spare */
 
 /* One sorted stream of row keys: a memtable's index tree, an SSTable's component, or a scan. */
 struct input {
@@ -32,14 +32,14 @@ struct input {
     unsigned shard;
     /* index keys fetched from the tree; they point into the memtable */
     struct base_slice page[PAGE_KEYS];
-    size_t page_at, page_count, page_max;
+    size_t page_at, page_count;
     /* Used if the input is an SSTable. */
     struct lsm_sstable *sst, *component;
     struct lsmi_sst_source source;
     struct lsmi_range_reader *reader; /* set if the lookup is not for a single term */
     struct lsmi_index_scan *scan;     /* set if the input is scanned without an index */
 };
-struct term_lookup {
+struct lsmi_term_lookup {
     struct lsmi_row_keys row_keys;
     struct lsmi_lookup_config config;
     struct model_index_lookup lookup;
@@ -51,20 +51,15 @@ struct term_lookup {
     struct base_buf start; /* `term` and the inclusive lower bound of the row keys; in the arena */
     uint8_t hi[8];         /* greatest token, inclusive */
     struct model_read cmd; /* command for reading the components */
-    struct model_range range; /* the only slice of `cmd`: the row keys from that bound on */
-    struct base_buf last;     /* the last row key returned */
-    struct input *inputs;
-    size_t count;
+    struct model_range range;  /* the only slice of `cmd`: the row keys from that bound on */
+    struct base_buf last;      /* the last row key returned */
     size_t opened, prefetched; /* the next positions in config.sstables */
+    size_t count, input_cap;
+    struct input inputs[]; /* those from `count` on are closed */
 };
 
-static bool has_prefix(struct base_slice bytes, struct base_slice prefix)
-{
-    return bytes.len >= prefix.len && memcmp(bytes.data, prefix.data, prefix.len) == 0;
-}
-
 /* Returns true if the row key is past the command's range. The key must not be below it. */
-static bool is_past_range(const struct term_lookup *c, struct base_slice row_key)
+static bool is_past_range(const struct lsmi_term_lookup *c, struct base_slice row_key)
 {
     return row_key.len < 8 || memcmp(row_key.data, c->hi, 8) > 0;
 }
@@ -73,43 +68,36 @@ static bool is_past_range(const struct term_lookup *c, struct base_slice row_key
 
 /* Loads the next page of a memtable input. Starts at the lower bound in the current shard if
  * `first` is true, and otherwise after the last key. */
-static void load_page(struct term_lookup *c, struct input *in, bool first)
+static void load_page(struct lsmi_term_lookup *c, struct input *in, bool first)
 {
     const struct base_slice key = first ? base_buf_view(&c->start) : in->page[in->page_count - 1];
     in->page_at = 0;
-    in->page_max = first ? FIRST_PAGE_KEYS : PAGE_KEYS;
-    in->page_count =
-        lsmi_mt_index_read_page(in->mt, in->shard, in->index, key, !first, in->page, in->page_max);
+    in->page_count = lsmi_mt_index_read_page(in->mt, in->shard, in->index, key, c->term.len, !first,
+                                             in->page, PAGE_KEYS);
 }
 
 /* Advances an indexed memtable to the term's next row key, moving on to later shards as needed. */
-static int memtable_next(struct term_lookup *c, struct input *in)
+static int memtable_next(struct lsmi_term_lookup *c, struct input *in)
 {
     in->row_key = (struct base_slice){0};
     while (in->shard < in->mt->shard_count) {
         if (in->page_at < in->page_count) {
             struct base_slice key = in->page[in->page_at++];
-            if (has_prefix(key, c->term)) {
-                in->row_key = base_slice(key.data + c->term.len, key.len - c->term.len);
-                if (is_past_range(c, in->row_key))
-                    in->row_key.len = 0, in->shard = in->mt->shard_count;
-                return BASE_OK;
-            }
-            in->page_count = 0; /* this shard has no more keys for the term */
-        } else if (in->page_count == in->page_max) {
-            load_page(c, in, false);
-            if (in->page_count)
-                continue;
+            in->row_key = base_slice(key.data + c->term.len, key.len - c->term.len);
+            if (is_past_range(c, in->row_key))
+                in->row_key.len = 0, in->shard = in->mt->shard_count;
+            return BASE_OK;
         }
 
-        in->page_at = in->page_count = 0;
-        if (++in->shard < in->mt->shard_count)
+        if (in->page_count == PAGE_KEYS)
+            load_page(c, in, false);
+        else if (++in->shard < in->mt->shard_count)
             load_page(c, in, true);
     }
     return BASE_OK;
 }
 
-static int scan_next(struct term_lookup *c, struct input *in, struct base_err *err)
+static int scan_next(struct lsmi_term_lookup *c, struct input *in, struct base_err *err)
 {
     BASE_TRY(lsmi_index_scan_next(in->scan, &in->row_key, err));
     if (in->row_key.len && is_past_range(c, in->row_key))
@@ -119,7 +107,7 @@ static int scan_next(struct term_lookup *c, struct input *in, struct base_err *e
 
 /* Makes `in` a scan of a memtable or SSTable that lacks the index, positioned after the last row
  * key returned. */
-static int scan_open(struct term_lookup *c, struct input *in, struct lsmi_memtable *mt,
+static int scan_open(struct lsmi_term_lookup *c, struct input *in, struct lsmi_memtable *mt,
                      const uint64_t *seq, struct lsm_sstable *sst, struct base_err *err)
 {
     struct lsmi_index_scan_config config = {
@@ -141,7 +129,7 @@ static int scan_open(struct term_lookup *c, struct input *in, struct lsmi_memtab
 
 /* Handles the error `rc` from reading a component. A corrupt one is reported, so that it is rebuilt
  * in the background, and this read continues by scanning the SSTable. Other errors are returned. */
-static int handle_component_error(struct term_lookup *c, struct input *in, int rc,
+static int handle_component_error(struct lsmi_term_lookup *c, struct input *in, int rc,
                                   struct base_err *err)
 {
     if (rc != BASE_E_CORRUPT)
@@ -151,7 +139,7 @@ static int handle_component_error(struct term_lookup *c, struct input *in, int r
     return c->is_estimate ? BASE_OK : scan_open(c, in, NULL, NULL, in->sst, err);
 }
 
-static int component_next(struct term_lookup *c, struct input *in, struct base_err *err)
+static int component_next(struct lsmi_term_lookup *c, struct input *in, struct base_err *err)
 {
     struct model_item item;
     in->row_key = (struct base_slice){0};
@@ -163,7 +151,7 @@ static int component_next(struct term_lookup *c, struct input *in, struct base_e
     return BASE_OK;
 }
 
-static int component_open(struct term_lookup *c, struct input *in, struct base_err *err)
+static int component_open(struct lsmi_term_lookup *c, struct input *in, struct base_err *err)
 {
     struct model_partition partition;
     if (!lsmi_sst_may_contain(in->component, c->cmd.pkey))
@@ -176,14 +164,14 @@ static int component_open(struct term_lookup *c, struct input *in, struct base_e
     return partition.pkey.len ? component_next(c, in, err) : BASE_OK;
 }
 
-static int reader_next(struct term_lookup *c, struct input *in, struct base_err *err)
+static int reader_next(struct lsmi_term_lookup *c, struct input *in, struct base_err *err)
 {
     const int rc = lsmi_range_reader_next(in->reader, &in->row_key, err);
     return rc == BASE_OK ? rc : handle_component_error(c, in, rc, err);
 }
 
 /* Makes `in` a reader of several terms or, for an estimate, only adds their entries to it. */
-static int reader_open(struct term_lookup *c, struct input *in, struct base_err *err)
+static int reader_open(struct lsmi_term_lookup *c, struct input *in, struct base_err *err)
 {
     const size_t share = c->config.memory_max / (c->config.memtable_count + c->config.run_count);
     const struct lsmi_range_config config = {
@@ -207,7 +195,7 @@ static int reader_open(struct term_lookup *c, struct input *in, struct base_err 
     return reader_next(c, in, err);
 }
 
-static int input_next(struct term_lookup *c, struct input *in, struct base_err *err)
+static int input_next(struct lsmi_term_lookup *c, struct input *in, struct base_err *err)
 {
     if (in->scan)
         return scan_next(c, in, err);
@@ -240,7 +228,7 @@ int lsmi_index_get_key_range(const struct model_term_range *terms, struct base_a
     return make_term_bound(arena, terms->hi, !terms->excludes_hi, &keys->hi);
 }
 
-static int set_terms(struct term_lookup *c)
+static int set_terms(struct lsmi_term_lookup *c)
 {
     const size_t count = c->lookup.range_count;
     struct model_range *keys = base_arena_alloc(&c->arena, (count + 1) * sizeof *keys);
@@ -267,7 +255,7 @@ void lsmi_get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t
 }
 
 /* Computes the lower bound of the command's row keys and the greatest token. */
-static int set_bounds(struct term_lookup *c)
+static int set_bounds(struct lsmi_term_lookup *c)
 {
     int64_t first, last;
     uint8_t token[8];
@@ -284,7 +272,7 @@ static int set_bounds(struct term_lookup *c)
 }
 
 /* Adds a memtable as an input: its index tree if it has the index, and otherwise a scan. */
-static int add_memtable(struct term_lookup *c, struct lsmi_memtable *mt, const uint64_t *seq,
+static int add_memtable(struct lsmi_term_lookup *c, struct lsmi_memtable *mt, const uint64_t *seq,
                         struct base_err *err)
 {
     uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
@@ -342,6 +330,8 @@ static void close_input(struct input *in)
     lsmi_range_reader_close(in->reader);
     lsmi_sst_release(in->component);
     lsmi_index_scan_close(in->scan);
+    in->mt = NULL;
+    in->sst = in->component = NULL;
     in->reader = NULL;
     in->scan = NULL;
     in->row_key.len = 0;
@@ -349,7 +339,7 @@ static void close_input(struct input *in)
 
 /* Adds the SSTable at position `at` as an input: its component if it has one, and otherwise a scan.
  * All row keys before its least token have been returned. */
-static int add_sstable(struct term_lookup *c, size_t at, struct base_err *err)
+static int add_sstable(struct lsmi_term_lookup *c, size_t at, struct base_err *err)
 {
     const uint32_t id = model_indexer_id(c->config.indexer, c->lookup.index);
     struct lsm_sstable *sst = c->config.sstables[at];
@@ -380,7 +370,7 @@ static int add_sstable(struct term_lookup *c, size_t at, struct base_err *err)
 
 /* Sets *out to the input with the least row key, or to NULL at the end. Adds the SSTables that may
  * have an earlier key. */
-static int find_least(struct term_lookup *c, struct input **out, struct base_err *err)
+static int find_least(struct lsmi_term_lookup *c, struct input **out, struct base_err *err)
 {
     for (;; c->opened++) {
         struct input *least = NULL;
@@ -404,7 +394,7 @@ static int find_least(struct term_lookup *c, struct input **out, struct base_err
 static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *end,
                 struct base_err *err)
 {
-    struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
+    struct lsmi_term_lookup *c = BASE_CONTAINER(row_keys, struct lsmi_term_lookup, row_keys);
     *end = false;
     *out = (struct lsm_row_key){0};
 
@@ -431,17 +421,54 @@ static int next(struct lsmi_row_keys *row_keys, struct lsm_row_key *out, bool *e
     }
 }
 
-static void close_row_keys(struct lsmi_row_keys *row_keys)
+void lsmi_term_lookup_free(struct lsmi_term_lookup *c)
 {
-    struct term_lookup *c = BASE_CONTAINER(row_keys, struct term_lookup, row_keys);
-    for (size_t i = 0; i < c->count; i++) {
-        close_input(&c->inputs[i]);
+    if (!c)
+        return;
+
+    for (size_t i = 0; i < c->input_cap; i++)
         lsmi_sst_source_fini(&c->inputs[i].source);
-    }
-    free(c->inputs);
     base_arena_fini(&c->arena);
     base_buf_fini(&c->last);
     free(c);
+}
+
+static void close_row_keys(struct lsmi_row_keys *row_keys)
+{
+    struct lsmi_term_lookup *c = BASE_CONTAINER(row_keys, struct lsmi_term_lookup, row_keys);
+    for (size_t i = 0; i < c->count; i++)
+        close_input(&c->inputs[i]);
+
+    if (c->config.spare && !*c->config.spare && c->arena.size_bytes <= KEPT_ARENA_BYTES_MAX)
+        *c->config.spare = c;
+    else
+        lsmi_term_lookup_free(c);
+}
+
+/* Returns the spare or a new lookup without inputs, or NULL if memory runs out. */
+static struct lsmi_term_lookup *take_lookup(const struct lsmi_lookup_config *config)
+{
+    const size_t input_count = config->memtable_count + config->run_count + 1;
+    struct lsmi_term_lookup *c = config->spare ? *config->spare : NULL;
+    if (c)
+        *config->spare = NULL;
+
+    if (!c || c->input_cap < input_count) {
+        lsmi_term_lookup_free(c);
+        if (!(c = calloc(1, sizeof *c + input_count * sizeof *c->inputs)))
+            return NULL;
+        c->row_keys = (struct lsmi_row_keys){next, close_row_keys};
+        c->input_cap = input_count;
+        base_buf_init(&c->last, (size_t)1 << 20);
+    }
+
+    c->config = *config;
+    c->count = c->opened = c->prefetched = c->term.len = 0;
+    c->estimate = 0;
+    base_arena_reset(&c->arena);
+    base_buf_reset(&c->last);
+    base_buf_init_in_arena(&c->start, &c->arena, (size_t)1 << 20);
+    return c;
 }
 
 static int open_lookup(const struct lsmi_lookup_config *config,
@@ -449,20 +476,13 @@ static int open_lookup(const struct lsmi_lookup_config *config,
                        struct lsmi_row_keys **out, struct base_err *err)
 {
     *out = NULL;
-    struct term_lookup *c = calloc(1, sizeof *c);
+    struct lsmi_term_lookup *c = take_lookup(config);
     if (!c)
         return base_err_no_memory(err, "read by index");
 
-    c->row_keys = (struct lsmi_row_keys){next, close_row_keys};
-    c->config = *config;
     c->lookup = *lookup;
     c->is_estimate = is_estimate;
-    base_arena_init(&c->arena);
-    base_buf_init_in_arena(&c->start, &c->arena, (size_t)1 << 20);
-    base_buf_init(&c->last, (size_t)1 << 20);
-
-    c->inputs = calloc(config->memtable_count + config->run_count + 1, sizeof *c->inputs);
-    if (!c->inputs || set_terms(c) != BASE_OK || set_bounds(c) != BASE_OK) {
+    if (set_terms(c) != BASE_OK || set_bounds(c) != BASE_OK) {
         close_row_keys(&c->row_keys);
         return base_err_no_memory(err, "read by index");
     }
@@ -511,7 +531,7 @@ int lsmi_lookup_estimate(const struct lsmi_lookup_config *config,
     if (!model_index_lookup_is_single(lookup))
         scope.cmd = &all_tokens;
     BASE_TRY(open_lookup(&scope, lookup, true, &row_keys, err));
-    *count = BASE_CONTAINER(row_keys, struct term_lookup, row_keys)->estimate;
+    *count = BASE_CONTAINER(row_keys, struct lsmi_term_lookup, row_keys)->estimate;
 
     /* Only a single term has keys to count. */
     struct lsm_row_key row_key;

@@ -64,8 +64,7 @@ static int seek_component(struct lsmi_entries *e, struct input *in, struct base_
                           struct base_err *err)
 {
     bool is_equal;
-    BASE_TRY(lsmi_cursor_set_target(in->cursor, start, (struct base_slice){0}, false));
-    BASE_TRY(lsmi_cursor_seek(in->cursor, err));
+    BASE_TRY(lsmi_cursor_seek(in->cursor, start, err));
     in->next_term = lsmi_block_find_partition(in->cursor->data, start, &is_equal);
     in->term = (struct lsmi_block_partition){0};
     return advance_component(e, in, err);

@@ -28,6 +28,7 @@
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/sstable.h"
 
+struct lsmi_term_lookup;
 struct model_index_lookup;
 struct model_term_range;
 struct base_log;
@@ -134,7 +135,11 @@ struct lsmi_lookup_config {
     /* Called when a component turns out to be corrupt. */
     void (*on_corrupt)(void *ctx, struct lsm_sstable *sst, const struct lsm_sstable *component);
     void *ctx;
+    /* If not NULL, a lookup that is closed leaves its memory here, and the next one takes it. The
+     * owner finally frees it with lsmi_term_lookup_free(). */
+    struct lsmi_term_lookup **spare;
 };
+void lsmi_term_lookup_free(struct lsmi_term_lookup *spare); /* accepts NULL */
 /* Returns the tokens [first, last] that a command can touch; first > last if there are none. */
 void lsmi_get_token_bounds(const struct model_read *cmd, int64_t *first, int64_t *last);
 /* Returns whether the SSTable's tokens overlap those of the command (by_term.c). */

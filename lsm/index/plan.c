@@ -32,9 +32,9 @@ struct candidate {
 
 struct planner {
     const struct lsmi_lookup_config *config;
-    struct candidate candidates[CANDIDATES_MAX]; /* the most selective first */
+    struct candidate *candidates; /* up to CANDIDATES_MAX, the most selective first */
     size_t count;
-    double rows, partitions; /* in the whole table, with a row counted once per file */
+    double rows, partitions; /* in the whole table, with a row counted once per file; or 0 */
     double bytes;            /* likewise, without compression */
     bool needs_estimates;    /* even of a candidate that is certain to be chosen */
     double token_share;      /* the part of the table that the command covers */
@@ -163,8 +163,12 @@ static int collect_candidates(struct planner *p, struct base_arena *arena, struc
         if (rc != BASE_OK || !c.lookup.ranges)
             continue;
         /* A single term is always looked up, so on its own it needs no estimate. */
-        if (p->needs_estimates || cmd->filter_count > 1 || !model_index_lookup_is_single(&c.lookup))
+        if (p->needs_estimates || cmd->filter_count > 1 ||
+            !model_index_lookup_is_single(&c.lookup)) {
+            if (!p->rows)
+                measure_table(p);
             rc = estimate_matches(p, &c, &coverage, err);
+        }
         add_candidate(p, &c);
     }
     return rc;
@@ -217,12 +221,12 @@ static size_t choose_candidates(struct planner *p)
 int lsmi_row_keys_by_filters(const struct lsmi_lookup_config *config, struct base_arena *arena,
                              struct lsmi_row_keys **out, struct base_err *err)
 {
-    struct planner p = {.config = config};
-    measure_table(&p);
+    struct candidate candidates[CANDIDATES_MAX];
+    struct planner p = {.config = config, .candidates = candidates};
     *out = NULL;
     BASE_TRY(collect_candidates(&p, arena, err));
 
-    for (size_t i = 0, count = choose_candidates(&p); i < count; i++) {
+    for (size_t i = 0, count = p.rows ? choose_candidates(&p) : p.count; i < count; i++) {
         struct lsmi_row_keys *row_keys;
         BASE_TRY(lsmi_row_keys_by_term(config, &p.candidates[i].lookup, &row_keys, err));
         if (i == 0)
@@ -263,7 +267,8 @@ static int measure_partition(struct planner *p, struct base_arena *arena, struct
 int lsmi_index_estimate_read(const struct lsmi_lookup_config *config,
                              struct lsmi_read_estimate *out, struct base_err *err)
 {
-    struct planner p = {.config = config, .needs_estimates = true};
+    struct candidate candidates[CANDIDATES_MAX];
+    struct planner p = {.config = config, .candidates = candidates, .needs_estimates = true};
     struct base_arena arena;
     base_arena_init(&arena);
     measure_table(&p);

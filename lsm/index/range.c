@@ -115,7 +115,7 @@ static int collect_from_shard(struct lsmi_range_reader *r, unsigned shard, struc
     struct base_slice page[PAGE_KEYS], position = terms.lo;
     for (bool is_first = true;; is_first = false, position = page[PAGE_KEYS - 1]) {
         const size_t count = lsmi_mt_index_read_page(r->config.memtable, shard, r->config.index,
-                                                     position, !is_first, page, PAGE_KEYS);
+                                                     position, 0, !is_first, page, PAGE_KEYS);
         for (size_t i = 0; i < count; i++) {
             if (is_past_terms(terms, page[i]))
                 return BASE_OK;

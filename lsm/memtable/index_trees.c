@@ -60,7 +60,8 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
 {
     struct row_context *a = ctx;
     struct lsmi_mt_indexes *indexes = a->shard->indexes;
-    struct lsmi_btree *tree = &indexes->by_position[index].tree;
+    struct lsmi_mt_index *own = &indexes->by_position[index];
+    struct lsmi_btree *tree = &own->tree;
     struct lsmi_btree_insertion_point spot;
     base_buf_reset(&indexes->key);
     BASE_TRY(lsmi_index_put_term(term, &indexes->key));
@@ -69,8 +70,13 @@ static int add_key(void *ctx, size_t index, struct base_slice term)
     if (lsmi_btree_locate(tree, base_buf_view(&indexes->key), &spot))
         return BASE_OK;
 
-    if (!lsmi_btree_adjoins_prefix(tree, &spot, base_slice(indexes->key.data, term_len)))
-        indexes->by_position[index].term_count++;
+    const struct base_slice term_key = {indexes->key.data, term_len};
+    if (!lsmi_btree_adjoins_prefix(tree, &spot, term_key)) {
+        if (!lsmi_mt_filter_add(&own->filter, &a->shard->arena, tree, own->term_count, term_key,
+                                true))
+            return BASE_E_NOMEM;
+        own->term_count++;
+    }
 
     struct item *item = base_arena_alloc(&a->shard->arena, sizeof *item + indexes->key.len);
     if (!item)
@@ -112,20 +118,28 @@ int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
 /* Reading. */
 
 size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned number, size_t index,
-                               struct base_slice from, bool after, struct base_slice *out,
-                               size_t max)
+                               struct base_slice from, size_t term_len, bool after,
+                               struct base_slice *out, size_t max)
 {
-    BASE_ASSERT(number < mt->shard_count);
+    BASE_ASSERT(number < mt->shard_count && term_len <= from.len);
     struct lsmi_mt_shard *shard = &mt->shards[number];
+    struct lsmi_mt_index *own = &shard->indexes->by_position[index];
+    if (term_len && !lsmi_mt_filter_may_have(
+                        &own->filter, lsmi_mt_filter_hash(base_slice(from.data, term_len), true)))
+        return 0;
+
     struct lsmi_btree_cursor cursor;
     size_t n = 0;
     pthread_rwlock_rdlock(&shard->lock);
-    bool equal = lsmi_btree_seek(&shard->indexes->by_position[index].tree, from, &cursor);
-    if (equal && after)
+    if (lsmi_btree_seek(&own->tree, from, &cursor) && after)
         lsmi_btree_next(&cursor);
     for (struct lsmi_btree_item *item; n < max && (item = lsmi_btree_get_current(&cursor));
-         lsmi_btree_next(&cursor))
-        out[n++] = lsmi_btree_key(item);
+         lsmi_btree_next(&cursor)) {
+        const struct base_slice key = lsmi_btree_key(item);
+        if (term_len && (key.len < term_len || memcmp(key.data, from.data, term_len)))
+            break;
+        out[n++] = key;
+    }
     pthread_rwlock_unlock(&shard->lock);
     return n;
 }

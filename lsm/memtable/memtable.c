@@ -100,58 +100,6 @@ static struct lsmi_mt_shard *get_shard(struct lsmi_memtable *mt, struct base_sli
     return &mt->shards[lsmi_mt_shard_number(mt, pkey.data)];
 }
 
-/* The Bloom filter of a shard. Most point reads of a large table look for a partition that is only
- * in SSTables, and a search of the tree would cost them several CPU cache misses. */
-
-enum { FILTER_PARTITIONS_MIN = 512, FILTER_PARTITIONS_PER_WORD = 8, FILTER_LOG_FIRST = 8 };
-
-/* Returns the filter's word for the first 8 bytes of a key, and sets *bits to three bits of it. */
-static uint64_t *locate_in_filter(const struct lsmi_mt_shard *shard, uint64_t token, uint64_t *bits)
-{
-    const uint64_t hash = (token ^ token >> 32) * UINT64_C(0x9e3779b97f4a7c15), one = 1;
-    *bits = one << (hash >> 14 & 63) | one << (hash >> 20 & 63) | one << (hash >> 26 & 63);
-    return &shard->filter[hash >> (64 - shard->filter_log)];
-}
-
-static void add_to_filter(struct lsmi_mt_shard *shard, uint64_t token)
-{
-    uint64_t bits, *word = locate_in_filter(shard, token, &bits);
-    *word |= bits;
-}
-
-/* Replaces a full filter by one of four times the size. Returns false if memory runs out. */
-static bool reserve_filter(struct lsmi_mt_shard *shard)
-{
-    if (BASE_LIKELY(shard->partitions.count <
-                    (shard->filter ? (uint64_t)FILTER_PARTITIONS_PER_WORD << shard->filter_log
-                                   : FILTER_PARTITIONS_MIN)))
-        return true;
-
-    const unsigned log = shard->filter ? shard->filter_log + 2 : FILTER_LOG_FIRST;
-    uint64_t *filter = base_arena_zalloc(&shard->arena, sizeof *filter << log);
-    if (!filter)
-        return false;
-    shard->filter = filter;
-    shard->filter_log = log;
-
-    struct lsmi_btree_cursor at;
-    for (lsmi_btree_seek(&shard->partitions, (struct base_slice){0}, &at);
-         lsmi_btree_get_current(&at); lsmi_btree_next(&at))
-        add_to_filter(shard, lsmi_btree_get_current_prefix(&at));
-    return true;
-}
-
-struct lsmi_mt_partition *lsmi_mt_find_partition(const struct lsmi_mt_shard *shard,
-                                                 struct base_slice pkey)
-{
-    if (shard->filter) {
-        uint64_t bits, *word = locate_in_filter(shard, base_get_be64(pkey.data), &bits);
-        if ((*word & bits) != bits)
-            return NULL;
-    }
-    return (void *)lsmi_btree_find(&shard->partitions, pkey);
-}
-
 /* Applying the parts of a mutation. The caller holds the shard's write lock. */
 
 /* Returns the partition, inserting it if it is absent, or NULL if memory runs out. */
@@ -163,10 +111,9 @@ static struct lsmi_mt_partition *find_or_add_partition(struct lsmi_mt_shard *sha
     if (found)
         return (struct lsmi_mt_partition *)(void *)found;
     struct lsmi_mt_partition *part = base_arena_alloc(&shard->arena, sizeof *part + pkey.len);
-    if (!part || !reserve_filter(shard))
+    if (!part || !lsmi_mt_filter_add(&shard->filter, &shard->arena, &shard->partitions,
+                                     shard->partitions.count, pkey, false))
         return NULL;
-    if (shard->filter)
-        add_to_filter(shard, base_get_be64(pkey.data));
 
     *part = (struct lsmi_mt_partition){.item = {(uint32_t)pkey.len, sizeof *part, 0}};
     memcpy(part->key, pkey.data, pkey.len);
@@ -532,7 +479,8 @@ void lsmi_memtable_check(struct lsmi_memtable *mt)
              lsmi_btree_get_current(&at); lsmi_btree_next(&at)) {
             struct lsmi_mt_partition *part = (void *)lsmi_btree_get_current(&at);
             BASE_ASSERT(get_shard(mt, lsmi_btree_key(&part->item)) == shard);
-            BASE_ASSERT(lsmi_mt_find_partition(shard, lsmi_btree_key(&part->item)) == part);
+            BASE_ASSERT(lsmi_mt_filter_may_have(
+                &shard->filter, lsmi_mt_filter_hash(lsmi_btree_key(&part->item), false)));
             lsmi_btree_check(&part->rows);
             rows += part->rows.count;
 

@@ -14,7 +14,7 @@
 #include <stdatomic.h>
 
 #include "base/arena.h"
-#include "lsm/memtable/btree.h"
+#include "lsm/memtable/filter.h"
 #include "model/row/merge.h"
 
 struct model_indexer;
@@ -64,6 +64,7 @@ struct lsmi_mt_indexes {
     struct base_buf scratch, key;
     struct lsmi_mt_index {
         struct lsmi_btree tree;
+        struct lsmi_mt_filter filter;     /* of its terms */
         uint32_t term_count;              /* the distinct terms in the tree */
         _Atomic uint32_t null_count;      /* rows offered as null, up to LSMI_INDEX_NULLS_MAX + 1 */
         struct lsmi_mt_sketches sketches; /* replaces the tree in a vector index */
@@ -73,11 +74,8 @@ struct lsmi_mt_shard {
     pthread_rwlock_t lock;
     struct base_arena arena;
     struct lsmi_btree partitions;
-    /* A Bloom filter of their tokens, in the arena. It has 2^filter_log words, and is NULL while
-     * there are few partitions. */
-    uint64_t *filter;
-    unsigned filter_log;
-    _Atomic uint64_t seq; /* sequence number of the last published mutation */
+    struct lsmi_mt_filter filter; /* of their tokens */
+    _Atomic uint64_t seq;         /* sequence number of the last published mutation */
     uint64_t row_count;
     struct base_buf scratch;         /* holds a merged row until it is copied to the arena */
     struct lsmi_mt_undo *undo;       /* undo list, newest first; overlays only */
@@ -85,10 +83,6 @@ struct lsmi_mt_shard {
     _Atomic int64_t ts_max;          /* the greatest timestamp applied, but at least 0 */
     _Atomic uint64_t large_row_size_max, large_row_tokens; /* as in struct lsm_sstable_info */
 };
-
-/* Returns the shard's partition with this key, or NULL. The caller holds the shard's lock. */
-struct lsmi_mt_partition *lsmi_mt_find_partition(const struct lsmi_mt_shard *shard,
-                                                 struct base_slice pkey);
 
 struct lsmi_memtable {
     atomic_int refs;
@@ -231,11 +225,12 @@ BASE_MUST int lsmi_mt_index_apply(struct lsmi_memtable *mt, struct lsmi_mt_shard
 bool lsmi_mt_indexes_new(struct lsmi_memtable *mt, struct model_indexer *indexer);
 void lsmi_mt_indexes_free(struct lsmi_memtable *mt);
 /* Stores up to `max` keys of an index tree in `out`, in order, and returns their number. Starts at
- * `from`, which is excluded if `after` is true. The keys remain valid for the lifetime of the
- * memtable. */
+ * `from`, which is excluded if `after` is true. If `term_len` is not 0, that many bytes of `from`
+ * are a term's key, and only the keys of this term are returned. The keys remain valid for the
+ * lifetime of the memtable. */
 size_t lsmi_mt_index_read_page(struct lsmi_memtable *mt, unsigned shard, size_t index,
-                               struct base_slice from, bool after, struct base_slice *out,
-                               size_t max);
+                               struct base_slice from, size_t term_len, bool after,
+                               struct base_slice *out, size_t max);
 /* Returns the first key of an index tree after `key`, or with `descending` the last one before it,
  * or an empty slice. The key remains valid for the lifetime of the memtable. */
 struct base_slice lsmi_mt_index_get_neighbour(struct lsmi_memtable *mt, unsigned shard,

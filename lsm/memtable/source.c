@@ -641,11 +641,13 @@ bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
         src->exhausted = true;
         struct lsmi_mt_shard *shard = &mt->shards[src->shard];
         const struct lsmi_mt_run *runs = NULL;
+        if (!lsmi_mt_filter_may_have(&shard->filter, lsmi_mt_filter_hash(cmd->pkey, false)))
+            return false;
 
         shard_lock(src);
         src->seq[src->shard] =
             seq ? seq[src->shard] : atomic_load_explicit(&shard->seq, memory_order_relaxed);
-        struct lsmi_mt_partition *part = lsmi_mt_find_partition(shard, cmd->pkey);
+        struct lsmi_mt_partition *part = (void *)lsmi_btree_find(&shard->partitions, cmd->pkey);
         if (part)
             partition_load(src, part, &runs);
         shard_unlock(src);

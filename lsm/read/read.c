@@ -4,7 +4,8 @@
  * A read pins one version of its table, that is, its memtables and SSTables at one moment. It owns
  * the storage of its sources and keeps it when it is reused, so a point read with `reuse` allocates
  * nothing. It releases its pins as soon as it has reported that there are no more partitions,
- * because the caller borrows no data at that point.
+ * because the caller borrows no data at that point. partition.c reads one partition, and the merge
+ * of sources a token range.
  *
  * A fence is a key range in which this store may have lost data (lsm/fence.h). It is pending while
  * the corrupt SSTable is still part of the table, and salvaged once that file has been replaced by
@@ -12,7 +13,7 @@
  * lsm_read_salvaged, which serves repair, reads through salvaged fences and fails only at pending
  * ones.
  *
- * Invariant: between calls, `merge` holds exactly the sources of this read. It is emptied before
+ * Invariant: between calls, `merge` holds exactly the sources of this read. They are closed before
  * their storage is reused. */
 #include "lsm/cache/row_source.h"
 #include "lsm/index/index.h"
@@ -27,15 +28,13 @@ enum { DEAD_ITEMS_MAX = 10000 }; /* dead rows and markers that end a `live_only`
 
 /* Counts the read, starts to record its activity, and reports a read of one partition to the
  * sampler. */
-static void begin_activity(struct lsmi_read *s, struct lsm_table *table,
-                           const struct model_read *cmd)
+static inline void begin_activity(struct lsmi_read *s, const struct model_read *cmd)
 {
+    struct lsm_table *table = s->table;
     const uint64_t number = atomic_fetch_add_explicit(&table->reads, 1, memory_order_relaxed);
     if (BASE_UNLIKELY((number + 1) % LSMI_READS_PER_SAVE_CHECK == 0))
         lsmi_cache_job_schedule(s->store);
 
-    atomic_fetch_add(&table->refs, 1);
-    s->table = table;
     s->dead = (struct model_dead_counts){0};
     s->activity = (struct lsmi_read_activity){
         .is_scan = !cmd->pkey.len, .weight = cmd->pkey.len ? lsmi_timing_weight(number) : 1};
@@ -46,7 +45,7 @@ static void begin_activity(struct lsmi_read *s, struct lsm_table *table,
         s->activity.began_ns = lsmi_now_ns(s->store);
 }
 
-static void end_activity(struct lsmi_read *s)
+static inline void end_activity(struct lsmi_read *s)
 {
     if (BASE_UNLIKELY(s->activity.weight))
         s->activity.ended_ns = lsmi_now_ns(s->store);
@@ -54,52 +53,48 @@ static void end_activity(struct lsmi_read *s)
     s->activity.tombstones = s->dead.tombstones;
 
     lsmi_timings_add_read(&s->table->timings, &s->activity);
-    lsmi_table_release(s->table);
-    s->table = NULL;
-}
-
-/* Returns the number of SSTables that the open sources have accessed. */
-static size_t count_sstables_read(const struct lsmi_read *s)
-{
-    size_t count = 0;
-    for (size_t i = 0, k = 0; i < s->source_count && k < s->sstable_cap; i++)
-        if (s->sources[i] == &s->sstables[k]->source)
-            count += !lsmi_sst_source_is_deferred(s->sstables[k++]);
-    return count;
-}
-
-static void release_version(struct lsmi_read *s)
-{
-    if (!s->version)
-        return;
-    end_activity(s);
-    lsmi_version_release(s->version);
-    lsmi_desc_release(s->desc);
-    s->version = NULL;
-    s->desc = NULL;
-    atomic_fetch_sub_explicit(&s->store->open_reads, 1, memory_order_release);
 }
 
 void lsmi_read_close_sources(struct lsmi_read *s)
 {
     static const struct model_merge_options none = {0};
-    if (s->source_count == 0)
-        return;
+    if (s->merge == &s->reader.merge.source)
+        model_source_close(s->merge);
+    else if (s->merge)
+        (void)!model_merge_reopen(s->merge, NULL, 0, &none, NULL);
 
-    if (BASE_UNLIKELY(s->activity.weight))
-        s->activity.sstables += count_sstables_read(s);
-    (void)!model_merge_reopen(s->merge, NULL, 0, &none, NULL);
+    s->merge = NULL;
     s->source_count = 0;
+}
+
+/* Ends the present command, but keeps the table's state pinned. */
+static inline void end_command(struct lsmi_read *s)
+{
+    lsmi_read_close_sources(s);
+    lsmi_dead_tracker_end(&s->tracker);
+    if (s->indexed)
+        lsmi_index_read_close(s);
+    if (BASE_UNLIKELY(s->repair_state != NULL))
+        lsmi_repair_state_release(s->repair_state);
+    s->repair_state = NULL;
+    end_activity(s);
 }
 
 /* Closes the sources and releases everything that the read pins. */
 static void release_pins(struct lsmi_read *s)
 {
-    lsmi_read_close_sources(s);
-    lsmi_dead_tracker_end(&s->tracker);
-    lsmi_index_read_close(s->indexed);
-    s->indexed = NULL;
-    release_version(s);
+    if (!s->version)
+        return;
+
+    end_command(s);
+    lsmi_table_release(s->table);
+    lsmi_version_release(s->version);
+    if (BASE_UNLIKELY(s->desc != NULL))
+        lsmi_desc_release(s->desc);
+    s->table = NULL;
+    s->version = NULL;
+    s->desc = NULL;
+    atomic_fetch_sub_explicit(&s->store->open_reads, 1, memory_order_release);
 }
 
 /* Returns the next partition. At the end, fails if the command was cut short at a fence, and
@@ -118,7 +113,8 @@ static int read_next_partition(struct model_source *base, struct model_partition
         return rc;
     if (BASE_UNLIKELY(s->fence.id != 0))
         return lsmi_fence_error(s->store, s->desc->desc.name, &s->fence, err);
-    release_pins(s);
+    if (!s->keeps_pins)
+        release_pins(s);
     return BASE_OK;
 }
 
@@ -173,7 +169,7 @@ static int read_next_span(struct model_source *base, uint32_t rows_max, struct m
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     *out = (struct model_span){0};
-    if (s->version && !s->indexed)
+    if (s->version && !s->indexed && s->merge->ops->span)
         BASE_TRY(s->merge->ops->span(s->merge, rows_max, out, err));
     s->activity.rows += out->count - out->dead_count;
     return BASE_OK;
@@ -183,7 +179,9 @@ static void read_close(struct model_source *base)
 {
     struct lsmi_read *s = BASE_CONTAINER(base, struct lsmi_read, source);
     release_pins(s);
-    model_source_close(s->merge);
+    model_source_close(s->range_merge);
+    model_partition_merge_fini(&s->reader.merge);
+    lsmi_index_read_free(s->spare_indexed);
 
     for (size_t i = 0; i < s->memtable_cap; i++) {
         lsmi_mt_source_fini(s->memtables[i]);
@@ -238,22 +236,23 @@ static bool storage_reserve(void ***items, size_t *cap, size_t count, size_t siz
     return true;
 }
 
-/* Allocates storage for this many memtable, SSTable and extra sources. */
-static int reserve_sources(struct lsmi_read *s, size_t memtables, size_t sstables, size_t extra,
-                           struct base_err *err)
+/* Allocates storage for the sources of the pinned version, and for `extra` more. */
+static inline bool reserve_sources(struct lsmi_read *s, size_t extra)
 {
-    const bool ok =
-        storage_reserve((void ***)&s->memtables, &s->memtable_cap, memtables,
-                        sizeof **s->memtables) &&
-        storage_reserve((void ***)&s->sstables, &s->sstable_cap, sstables, sizeof **s->sstables) &&
-        base_array_reserve((void **)&s->sources, &s->source_cap, memtables + sstables + extra,
-                           sizeof *s->sources) == BASE_OK;
-    return ok ? BASE_OK : base_err_no_memory(err, "read");
+    const struct lsmi_version *v = s->version;
+    return storage_reserve((void ***)&s->memtables, &s->memtable_cap, v->memtable_count,
+                           sizeof **s->memtables) &&
+           storage_reserve((void ***)&s->sstables, &s->sstable_cap, v->run_count,
+                           sizeof **s->sstables) &&
+           base_array_reserve((void **)&s->files, &s->file_cap, v->sstable_count + v->run_count,
+                              sizeof *s->files) == BASE_OK &&
+           base_array_reserve((void **)&s->sources, &s->source_cap,
+                              v->memtable_count + v->run_count + extra,
+                              sizeof *s->sources) == BASE_OK;
 }
 
-/* Returns whether all of the SSTable's data in the command's token range is repaired. */
-static bool is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst,
-                        const struct model_read *cmd)
+bool lsmi_read_is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst,
+                           const struct model_read *cmd)
 {
     int64_t upto = cmd->pkey.len ? model_token_get(cmd->pkey.data) : cmd->token_upto,
             after = cmd->pkey.len ? upto - 1 : cmd->token_after;
@@ -273,7 +272,7 @@ static bool needs_sstable(const struct lsmi_read *s, struct lsm_sstable *sst,
                           const struct model_read *cmd)
 {
     return lsmi_read_may_match_sstable(sst, cmd) &&
-           !(BASE_UNLIKELY(s->repair_state != NULL) && is_repaired(s, sst, cmd));
+           !(BASE_UNLIKELY(s->repair_state != NULL) && lsmi_read_is_repaired(s, sst, cmd));
 }
 
 /* Opens one source for each run that may hold data for a read of a token range. */
@@ -283,9 +282,6 @@ static int open_runs(struct lsmi_read *s, const struct model_read *cmd, struct b
     size_t used = 0, listed = 0;
     int64_t first, last;
     lsmi_get_token_bounds(cmd, &first, &last);
-    if (base_array_reserve((void **)&s->files, &s->file_cap,
-                           version->sstable_count + version->run_count, sizeof *s->files))
-        return base_err_no_memory(err, "read");
 
     for (size_t i = 0; i < version->run_count; i++) {
         struct lsm_sstable **files = &s->files[listed];
@@ -308,51 +304,46 @@ static int open_runs(struct lsmi_read *s, const struct model_read *cmd, struct b
     return BASE_OK;
 }
 
-/* Opens the memtables and SSTables that may hold data for the command. `snapshot_seq` is NULL to
- * read the memtables as of s->seq, or holds a snapshot of each: the sequence numbers of its shards.
- * On failure, the sources already opened are left in s->sources. */
-static int open_matching_sources(struct lsmi_read *s, const struct model_read *cmd,
-                                 const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
-                                 struct base_err *err)
+/* Appends the sources of the memtables that have data for the command. `snapshot_seq` is as for
+ * lsmi_read_open_sources(). */
+static inline void open_memtables(struct lsmi_read *s, const struct model_read *cmd,
+                                  const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX])
 {
-    struct lsmi_version *version = s->version;
-    const int64_t token = cmd->pkey.len ? model_token_get(cmd->pkey.data) : 0;
-    struct lsm_sstable *sst;
-    size_t used = 0;
-
-    /* The CPU cache misses of the Bloom filters overlap with each other and with the memtables'. */
-    for (size_t i = 0; cmd->pkey.len && i < version->run_count; i++)
-        if ((sst = lsmi_version_find(version, i, token)))
-            lsmi_sst_prefetch_filter(sst, cmd->pkey);
-
-    for (size_t i = 0; i < version->memtable_count; i++) {
-        if (lsmi_memtable_size(version->memtables[i]) == 0)
-            continue;
-        struct lsmi_mt_source *src = s->memtables[used];
+    for (size_t i = 0; i < s->version->memtable_count; i++) {
+        struct lsmi_memtable *mt = s->version->memtables[i];
+        struct lsmi_mt_source *src = s->memtables[s->source_count];
         const uint64_t *seq = snapshot_seq                       ? snapshot_seq[i]
                               : s->seq[0] != LSMI_SEQ_PRESENT    ? s->seq
                               : i == 0 && s->tracker.watch.shard ? s->watched_seq
                                                                  : NULL;
-        if (!lsmi_mt_source_init(src, version->memtables[i], cmd, seq))
-            continue;
-        used++;
-        s->sources[s->source_count++] = &src->source;
+        if (lsmi_memtable_size(mt) && lsmi_mt_source_init(src, mt, cmd, seq))
+            s->sources[s->source_count++] = &src->source;
     }
+}
 
-    if (BASE_UNLIKELY(s->cached_rows > 0) && lsmi_read_open_row_cache(s, cmd))
-        return BASE_OK;
-    if (!cmd->pkey.len)
-        return open_runs(s, cmd, err);
-
-    used = 0;
+/* Lets the CPU cache misses of the Bloom filters overlap with each other and with the memtables'. */
+static inline void prefetch_filters(const struct lsmi_version *version, struct base_slice pkey)
+{
     for (size_t i = 0; i < version->run_count; i++) {
-        if (!(sst = lsmi_version_find(version, i, token)) || !needs_sstable(s, sst, cmd))
-            continue;
-        s->sstables[used]->hidden_before = s->generation + 1;
-        BASE_TRY(lsmi_sst_source_init_lazy(s->sstables[used], sst, cmd, err));
-        s->sources[s->source_count++] = &s->sstables[used++]->source;
+        const struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(pkey.data));
+        if (sst)
+            lsmi_sst_prefetch_filter(sst, pkey);
     }
-    return BASE_OK;
+}
+
+/* Opens the merge of a token range. On failure, all sources are closed. */
+static int open_range(struct lsmi_read *s, const struct model_read *cmd, struct base_err *err)
+{
+    int rc = open_runs(s, cmd, err);
+    if (rc != BASE_OK)
+        model_sources_close(s->sources, s->source_count);
+    else if (s->range_merge)
+        rc = model_merge_reopen(s->range_merge, s->sources, s->source_count, &s->options, err);
+    else
+        rc = model_merge_open(s->sources, s->source_count, &s->options, &s->range_merge, err);
+
+    s->merge = rc == BASE_OK ? s->range_merge : NULL;
+    return rc;
 }
 
 int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
@@ -360,26 +351,28 @@ int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
                            struct model_source *const *extra, size_t extra_count,
                            struct base_err *err)
 {
-    BASE_ASSERT(s->version && s->source_count == 0);
-
-    int rc =
-        reserve_sources(s, s->version->memtable_count, s->version->run_count, extra_count, err);
-    if (rc == BASE_OK)
-        rc = open_matching_sources(s, cmd, snapshot_seq, err);
-    if (rc != BASE_OK) {
-        model_sources_close(s->sources, s->source_count);
+    BASE_ASSERT(s->version && !s->merge);
+    s->source_count = 0;
+    if (!reserve_sources(s, extra_count)) {
         model_sources_close(extra, extra_count);
-        s->source_count = 0;
-        return rc;
+        return base_err_no_memory(err, "read");
     }
 
+    if (cmd->pkey.len && !s->version->bounds.below.len)
+        prefetch_filters(s->version, cmd->pkey);
+    open_memtables(s, cmd, snapshot_seq);
     for (size_t i = 0; i < extra_count; i++)
         s->sources[s->source_count++] = extra[i];
-    rc = s->merge ? model_merge_reopen(s->merge, s->sources, s->source_count, &s->options, err)
-                  : model_merge_open(s->sources, s->source_count, &s->options, &s->merge, err);
-    if (rc != BASE_OK)
-        s->source_count = 0; /* the merge has closed them */
-    return rc;
+    if (!cmd->pkey.len)
+        return open_range(s, cmd, err);
+
+    const bool uses_row_cache = BASE_UNLIKELY(s->cached_rows) && lsmi_read_open_row_cache(s, cmd);
+    s->merge = &s->reader.merge.source;
+    if (BASE_LIKELY(lsmi_partition_reader_open(s, cmd, uses_row_cache) == BASE_OK))
+        return BASE_OK;
+
+    lsmi_read_close_sources(s);
+    return base_err_no_memory(err, "read");
 }
 
 /* Returns the read `reuse` with its pins released, or allocates a new read if it is NULL. */
@@ -394,6 +387,7 @@ static struct lsmi_read *reuse_or_allocate_read(struct model_source *reuse)
     struct lsmi_read *s = calloc(1, sizeof *s);
     if (s) {
         s->source.ops = &read_ops;
+        lsmi_partition_reader_init(&s->reader);
         lsmi_dead_tracker_init(&s->tracker);
     }
     return s;
@@ -484,8 +478,12 @@ static int pin_table(struct lsmi_read *s, struct lsm_read_snapshot *snapshot,
         return BASE_OK;
 
     s->store = table->store;
+    s->table = table;
     s->version = state.version;
     s->generation = table->generation;
+    s->is_latest_version = state.version == table->version;
+    s->has_fences = table->is_fenced;
+    atomic_fetch_add_explicit(&table->refs, 1, memory_order_relaxed);
     atomic_fetch_add_explicit(&s->store->open_reads, 1, memory_order_relaxed);
     atomic_fetch_add_explicit(&s->version->refs, 1, memory_order_relaxed);
     for (size_t i = 0; i < LSMI_SHARDS_MAX; i++)
@@ -506,12 +504,6 @@ static int pin_table(struct lsmi_read *s, struct lsm_read_snapshot *snapshot,
     }
     return BASE_OK;
 }
-
-/* What a read notes about its table under the same hold of table->lock as pin_table(). */
-struct table_view {
-    struct lsmi_desc *indexed; /* a reference to the description, if the read may use an index */
-    bool is_latest_version;
-};
 
 /* The merge covers all of the table's data, so it may purge the tombstones before `gc_before_s`.
  * One that is dated in the future would still hide a new write, so a writer must learn of it. */
@@ -538,15 +530,17 @@ static inline void set_merge_options(struct lsmi_read *s, const struct model_rea
 }
 
 /* Selects the rows by the command's list of row keys or by a secondary index, if either applies,
- * and otherwise opens all sources. Takes ownership of `extra`. */
-static inline int open_rows(struct lsmi_read *s, const struct table_view *view,
+ * and otherwise opens all sources. `indexed` is the table's description if an index may be used. Takes
+ * ownership of `extra`. */
+static inline int open_rows(struct lsmi_read *s, struct lsmi_desc *indexed,
                             const struct model_read *cmd, struct model_source *const *extra,
                             size_t extra_count, struct base_err *err)
 {
     const bool has_row_keys = cmd->row_keys.len && !extra_count;
-    if (BASE_UNLIKELY(has_row_keys || view->indexed))
-        BASE_TRY(lsmi_index_read_open(s->table, s, has_row_keys ? NULL : view->indexed, cmd,
-                                      &s->indexed, err));
+    s->keeps_pins = cmd->keeps_pins;
+    s->options.keep_empty = false;
+    if (BASE_UNLIKELY(has_row_keys || indexed))
+        BASE_TRY(lsmi_index_read_open(s, has_row_keys ? NULL : indexed, cmd, err));
 
     s->options.keep_empty = cmd->live_only && !s->indexed && !s->options.keep_tombstones;
     s->dead_items = 0;
@@ -558,13 +552,10 @@ static inline int open_rows(struct lsmi_read *s, const struct table_view *view,
      * depend on what earlier reads have found. */
     if (BASE_UNLIKELY(cmd->unrepaired_s != 0))
         s->repair_state = lsmi_repair_state_acquire(s->table);
-    else if (view->is_latest_version && !s->options.keep_tombstones && !cmd->tombstones)
+    else if (s->is_latest_version && !s->options.keep_tombstones && !cmd->tombstones)
         cmd = skip_dead_ranges(s, s->table, cmd, extra, extra_count);
 
-    const int rc = lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
-    lsmi_repair_state_release(s->repair_state);
-    s->repair_state = NULL;
-    return rc;
+    return lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
 }
 
 /* Implements lsm_read_at, and with `allow_salvaged` lsm_read_salvaged. `extra` holds sources of a
@@ -585,18 +576,18 @@ static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table
 
     pthread_mutex_lock(&table->lock);
     int rc = pin_table(s, snapshot, table, cmd, allow_salvaged, err);
-    struct table_view view = {.is_latest_version = s->version == table->version};
+    struct lsmi_desc *indexed = NULL;
     const int32_t gc_grace_s = table->desc->desc.gc_grace_s;
     const bool wants_index =
         cmd->rank || (cmd->filter_count && !keep_tombstones && table->desc->desc.indexer);
     if (BASE_UNLIKELY(wants_index && !cmd->no_index && !extra_count && s->version)) {
-        view.indexed = table->desc;
-        atomic_fetch_add(&view.indexed->refs, 1);
+        indexed = table->desc;
+        atomic_fetch_add(&indexed->refs, 1);
     }
     pthread_mutex_unlock(&table->lock);
 
     if (BASE_LIKELY(s->version != NULL)) {
-        begin_activity(s, table, cmd);
+        begin_activity(s, cmd);
         set_merge_options(s, cmd, keep_tombstones,
                           allow_salvaged ? INT64_MIN
                                          : lsmi_get_gc_before(table, gc_grace_s, cmd->now_s));
@@ -608,10 +599,11 @@ static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table
     }
 
     if (BASE_LIKELY(rc == BASE_OK && s->version))
-        rc = open_rows(s, &view, cmd, extra, extra_count, err);
+        rc = open_rows(s, indexed, cmd, extra, extra_count, err);
     else
         model_sources_close(extra, extra_count);
-    lsmi_desc_release(view.indexed);
+    if (BASE_UNLIKELY(indexed != NULL))
+        lsmi_desc_release(indexed);
 
     if (rc == BASE_OK)
         *out = &s->source;
@@ -634,6 +626,23 @@ int lsm_read_at(struct lsm_read_snapshot *snapshot, struct lsm_table *table,
 {
     return open_read(snapshot, table, cmd, keep_tombstones, false, extra, extra_count, reuse, out,
                      err);
+}
+
+int lsm_read_move(struct model_source *source, const struct model_read *cmd, struct base_err *err)
+{
+    struct lsmi_read *s = BASE_CONTAINER(source, struct lsmi_read, source);
+    BASE_ASSERT(cmd->pkey.len && !cmd->filter_count && !cmd->row_keys.len && !cmd->rank);
+    if (source->ops != &read_ops || !s->version || s->seq[0] == LSMI_SEQ_PRESENT || s->has_fences)
+        return BASE_E_STALE;
+
+    end_command(s);
+    begin_activity(s, cmd);
+    set_merge_options(s, cmd, s->options.keep_tombstones, s->options.purge.gc_before_s);
+
+    const int rc = open_rows(s, NULL, cmd, NULL, 0, err);
+    if (rc != BASE_OK)
+        release_pins(s);
+    return rc;
 }
 
 int lsm_read_salvaged(struct lsm_table *table, const struct model_read *cmd,

@@ -29,23 +29,22 @@ enum {
     /* A lookup sorts row keys in this fraction of the memtables' limit, up to SORT_BYTES_MAX. */
     SORT_MEMORY_DIVISOR = 16,
     SORT_BYTES_MAX = 4 << 20,
+    KEPT_BYTES_MAX = 64 << 10, /* a read with larger buffers is not kept for the next one */
 };
 
 struct lsmi_index_read {
     const struct model_read *cmd;
     uint64_t (*seq)[LSMI_SHARDS_MAX]; /* sequence numbers of the version's memtables */
     struct model_indexer *indexer;    /* defines the chosen indexes */
-    struct base_arena lookups;
+    struct base_arena arena;
+    struct lsmi_term_lookup *spare_lookup; /* see lsmi_lookup_config.spare */
     struct lsmi_row_keys *row_keys;
     struct lsmi_lookahead ahead; /* reads `row_keys` */
     struct lsm_row_key next;     /* the next row key, in next_buf */
     struct base_buf next_buf;
     bool has_next, ended; /* `next` has not been consumed; the iterator has no more keys */
-    /* The current partition. `partition_cmd` is the command with which the merge reads it. */
+    /* The current partition. `partition_cmd` is the command, without filters, that reads it. */
     struct model_read partition_cmd;
-    /* The columns that are requested or filtered on, or NULL if `partition_cmd` needs no list. */
-    uint32_t *columns;
-    size_t column_count;
     struct base_buf pkey, static_row, keys; /* keys: the clustering keys of `ranges` */
     struct model_range *ranges;             /* one slice for each row of the current batch */
     size_t range_count, range_cap;
@@ -123,8 +122,7 @@ static bool may_have_term(const struct lsmi_version *version, uint32_t id, struc
         while (!may && model_indexer_id(mt->indexer, index) != id)
             index++;
         for (unsigned shard = 0; !may && shard < mt->shard_count; shard++)
-            may = lsmi_mt_index_read_page(mt, shard, index, term, false, &key, 1) &&
-                  key.len >= term.len && memcmp(key.data, term.data, term.len) == 0;
+            may = lsmi_mt_index_read_page(mt, shard, index, term, term.len, false, &key, 1);
     }
     return may;
 }
@@ -161,80 +159,119 @@ static int read_entry(struct lsmi_lookahead *a, struct lsmi_found_entry *out, st
     return row_keys->next(row_keys, &out->key, &out->is_end, err);
 }
 
-int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s, struct lsmi_desc *desc,
-                         const struct model_read *cmd, struct lsmi_index_read **out,
-                         struct base_err *err)
+/* Returns the read's spare or a new index read, ready for `cmd`, or NULL if memory runs out. */
+static struct lsmi_index_read *take_index_read(struct lsmi_read *s, const struct model_read *cmd)
 {
-    struct model_indexer *indexer = desc ? desc->desc.indexer : NULL;
-    *out = NULL;
-    if (has_empty_range(cmd))
-        return BASE_OK;
+    struct lsmi_index_read *r = s->spare_indexed;
+    if (!r) {
+        if (!(r = calloc(1, sizeof *r)))
+            return NULL;
+        base_buf_init(&r->next_buf, (size_t)1 << 20);
+        base_buf_init(&r->pkey, (size_t)1 << 20);
+        base_buf_init(&r->static_row, (size_t)1 << 31);
+        base_buf_init(&r->keys, (size_t)1 << 30);
+    }
 
-    struct lsmi_index_read *r = calloc(1, sizeof *r);
-    if (!r)
-        return base_err_no_memory(err, "read by index");
-
+    s->spare_indexed = NULL;
     r->cmd = cmd;
-    r->ahead = (struct lsmi_lookahead){s, cmd, read_entry, .expected = cmd->row_limit};
-    base_buf_init(&r->next_buf, (size_t)1 << 20);
-    base_buf_init(&r->pkey, (size_t)1 << 20);
-    base_buf_init(&r->static_row, (size_t)1 << 31);
-    base_buf_init(&r->keys, (size_t)1 << 30);
-    base_arena_init(&r->lookups);
+    r->ahead = (struct lsmi_lookahead){s, cmd, read_entry, cmd->row_limit, .arena = r->ahead.arena};
+    r->has_next = r->ended = r->in_partition = r->reads_whole_token = false;
+    r->partition_cmd = *cmd;
+    r->partition_cmd.filters = NULL;
+    r->partition_cmd.filter_count = 0;
+    return r;
+}
+
+/* Fixes the state of the memtables, and lists the columns that are requested or filtered on. */
+static bool prepare_index_read(struct lsmi_index_read *r, const struct lsmi_read *s)
+{
+    const struct model_read *cmd = r->cmd;
+    if (!(r->seq = base_arena_alloc(&r->arena, s->version->memtable_count * sizeof *r->seq)))
+        return false;
 
     /* Without a snapshot of the store, the memtables' current sequence numbers define one. */
-    r->seq = malloc(s->version->memtable_count * sizeof *r->seq);
-    for (size_t i = 0; r->seq && i < s->version->memtable_count; i++) {
+    for (size_t i = 0; i < s->version->memtable_count; i++) {
         if (s->seq[0] == LSMI_SEQ_PRESENT)
             lsmi_memtable_take_snapshot(s->version->memtables[i], r->seq[i]);
         else
             memcpy(r->seq[i], s->seq, sizeof s->seq);
     }
 
-    const bool lists_columns = cmd->omits_values && cmd->columns && cmd->filter_count;
-    if (lists_columns)
-        r->columns = malloc((cmd->column_count + cmd->filter_count) * sizeof *r->columns);
-    if (r->columns)
-        r->column_count = model_read_list_needed_columns(cmd, r->columns);
+    if (!cmd->omits_values || !cmd->columns || !cmd->filter_count)
+        return true;
+    uint32_t *ids =
+        base_arena_alloc(&r->arena, (cmd->column_count + cmd->filter_count) * sizeof *ids);
+    r->partition_cmd.columns = ids;
+    r->partition_cmd.column_count = ids ? model_read_list_needed_columns(cmd, ids) : 0;
+    return ids != NULL;
+}
 
-    int rc = r->seq && (r->columns || !lists_columns) ? BASE_OK
-                                                      : base_err_no_memory(err, "read by index");
-    if (rc == BASE_OK && !desc)
-        rc = lsmi_row_keys_from_list(cmd, cmd->row_keys, &r->row_keys, err);
-    if (rc == BASE_OK && desc) {
-        struct lsmi_lookup_config config = make_lookup_config(table, s->version, cmd, indexer);
-        config.seq = (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq;
-        r->indexer = model_indexer_acquire(indexer);
-        if (cmd->rank)
-            rc = lsmi_read_select_by_rank(s, &config, &r->lookups, &r->row_keys, err);
-        if (rc == BASE_OK && indexer && !r->row_keys && !s->options.keep_tombstones)
-            rc = lsmi_row_keys_by_filters(&config, &r->lookups, &r->row_keys, err);
-    }
+/* Sets r->row_keys from the command's rank or filters, unless a scan is cheaper. */
+static int choose_row_keys(struct lsmi_index_read *r, struct lsmi_read *s,
+                           struct model_indexer *indexer, struct base_err *err)
+{
+    struct lsmi_lookup_config config = make_lookup_config(s->table, s->version, r->cmd, indexer);
+    config.seq = (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq;
+    config.spare = &r->spare_lookup;
+    r->indexer = model_indexer_acquire(indexer);
 
-    if (rc != BASE_OK || !r->row_keys) {
-        lsmi_index_read_close(r);
-        return rc;
-    }
-    *out = r;
+    if (r->cmd->rank)
+        BASE_TRY(lsmi_read_select_by_rank(s, &config, &r->arena, &r->row_keys, err));
+    if (indexer && !r->row_keys && !s->options.keep_tombstones)
+        return lsmi_row_keys_by_filters(&config, &r->arena, &r->row_keys, err);
     return BASE_OK;
 }
 
-void lsmi_index_read_close(struct lsmi_index_read *r)
+int lsmi_index_read_open(struct lsmi_read *s, struct lsmi_desc *desc, const struct model_read *cmd,
+                         struct base_err *err)
 {
+    if (has_empty_range(cmd))
+        return BASE_OK;
+    struct lsmi_index_read *r = s->indexed = take_index_read(s, cmd);
     if (!r)
-        return;
+        return base_err_no_memory(err, "read by index");
+
+    const int rc = !prepare_index_read(r, s) ? base_err_no_memory(err, "read by index")
+                   : desc                    ? choose_row_keys(r, s, desc->desc.indexer, err)
+                          : lsmi_row_keys_from_list(cmd, cmd->row_keys, &r->row_keys, err);
+    if (rc != BASE_OK || !r->row_keys)
+        lsmi_index_read_close(s);
+    return rc;
+}
+
+void lsmi_index_read_close(struct lsmi_read *s)
+{
+    struct lsmi_index_read *r = s->spare_indexed = s->indexed;
+    s->indexed = NULL;
     if (r->row_keys)
         r->row_keys->close(r->row_keys);
     model_indexer_release(r->indexer);
-    base_arena_fini(&r->lookups);
+    r->row_keys = NULL;
+    r->indexer = NULL;
+
+    if (r->arena.size_bytes + r->ahead.arena.size_bytes + r->next_buf.cap + r->static_row.cap +
+            r->keys.cap + r->range_cap * sizeof *r->ranges >
+        KEPT_BYTES_MAX) {
+        lsmi_index_read_free(r);
+        s->spare_indexed = NULL;
+        return;
+    }
+    base_arena_reset(&r->arena);
+}
+
+void lsmi_index_read_free(struct lsmi_index_read *r)
+{
+    if (!r)
+        return;
+
+    lsmi_term_lookup_free(r->spare_lookup);
+    base_arena_fini(&r->arena);
     base_arena_fini(&r->ahead.arena);
     base_buf_fini(&r->next_buf);
     base_buf_fini(&r->pkey);
     base_buf_fini(&r->static_row);
     base_buf_fini(&r->keys);
-    free(r->columns);
     free(r->ranges);
-    free(r->seq);
     free(r);
 }
 
@@ -314,18 +351,6 @@ static int skip_row_keys(struct lsmi_index_read *r, bool token, int64_t skipped_
 
 /* Partitions. */
 
-/* Sets `partition_cmd` to the read's command without its filters. */
-static void reset_partition_cmd(struct lsmi_index_read *r)
-{
-    r->partition_cmd = *r->cmd;
-    r->partition_cmd.filters = NULL;
-    r->partition_cmd.filter_count = 0;
-    if (r->columns) {
-        r->partition_cmd.columns = r->columns;
-        r->partition_cmd.column_count = r->column_count;
-    }
-}
-
 /* Reopens the merge's sources for the command `partition_cmd`, at the read's snapshot. */
 static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct base_err *err)
 {
@@ -370,7 +395,8 @@ static int begin_token(struct lsmi_index_read *r, struct lsmi_read *s, struct ba
     int64_t token = r->next.token;
     r->has_next = false;
     BASE_TRY(skip_row_keys(r, true, token, err));
-    reset_partition_cmd(r);
+    r->partition_cmd.pkey = r->cmd->pkey;
+    r->partition_cmd.slices = r->cmd->slices;
     if (!r->partition_cmd.pkey.len) {
         r->partition_cmd.token_after = token - 1;
         r->partition_cmd.token_upto = token;
@@ -388,10 +414,10 @@ static int begin_partition(struct lsmi_index_read *r, struct lsmi_read *s, struc
     BASE_TRY(collect_row_batch(r, err));
     if (r->reads_whole_partition)
         BASE_TRY(skip_row_keys(r, false, 0, err));
-    reset_partition_cmd(r);
     r->partition_cmd.pkey = base_buf_view(&r->pkey);
-    if (!r->reads_whole_partition)
-        r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
+    r->partition_cmd.slices = r->reads_whole_partition
+                                  ? r->cmd->slices
+                                  : (struct model_slices){r->ranges, r->range_count};
     return r->reads_whole_partition || r->range_count ? reopen_sources(r, s, err) : BASE_OK;
 }
 
@@ -451,8 +477,6 @@ int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s, struct 
         r->partition_cmd.slices = (struct model_slices){r->ranges, r->range_count};
         BASE_TRY(reopen_sources(r, s, err));
         BASE_TRY(s->merge->ops->partition(s->merge, &head, err));
-        if (head.pkey.len == 0) /* none of these rows exists any more */
-            lsmi_read_close_sources(s);
     }
 
     r->in_partition = r->in_partition && r->reads_whole_token;

@@ -1,4 +1,4 @@
-/* The source (partition iterator) that lsm_read returns, shared by read.c and read_by_index.c. */
+/* The source (partition iterator) that lsm_read returns, which the files of this directory share. */
 #ifndef LSM_READ_READ_PRIVATE_H
 #define LSM_READ_READ_PRIVATE_H
 
@@ -7,6 +7,7 @@
 #include "lsm/dead_ranges/tracker.h"
 #include "lsm/fence.h"
 #include "lsm/memtable/memtable.h"
+#include "model/row/partition_merge.h"
 #include "model/row/read.h"
 
 struct lsm_read_snapshot;
@@ -39,10 +40,24 @@ BASE_MUST int lsmi_snapshot_get_state(struct lsm_read_snapshot *snapshot, struct
  * Returns false if memory is still short. */
 bool lsmi_read_apply_deferred_writes(struct lsm_store *store);
 
+/* The reader of one partition (partition.c). It is part of a struct lsmi_read. */
+struct lsmi_partition_reader {
+    struct model_partition_merge merge; /* its `source` yields the partition */
+    const struct model_read *cmd;
+    size_t input_count;    /* the inputs of `merge` that are in use */
+    size_t sstable_count;  /* the SSTables that have been opened */
+    size_t unopened_count; /* the SSTables in lsmi_read.files, which the read has not reached */
+    bool is_entered;       /* the partition's header has been returned */
+    bool uses_row_cache;   /* the row cache stands for all SSTables */
+};
+
 struct lsmi_read {
     struct model_source source;
-    /* Merges `sources`. It is allocated by the first read and then reused. */
+    /* The source that merges the open `sources`: that of `reader`, or `range_merge`. It is NULL
+     * while none are open. */
     struct model_source *merge;
+    struct lsmi_partition_reader reader;
+    struct model_source *range_merge; /* allocated by the first read of a token range */
     struct lsm_store *store;
     struct lsmi_version *version;  /* pinned memtables and SSTables; NULL once released */
     uint64_t generation;           /* of the table when `version` was pinned */
@@ -50,12 +65,11 @@ struct lsmi_read {
     /* The table's description. It is held only if `fence` is set, whose error names the table, or
      * if `options` points to its dropped columns. */
     struct lsmi_desc *desc;
-    /* Repaired ranges to skip for cmd->unrepaired_s. Held only until the sources are open. */
+    /* Repaired ranges to skip for cmd->unrepaired_s. Held with `version`; usually NULL. */
     struct lsmi_repair_state *repair_state;
     struct model_merge_options options;
     /* A reference to the table, which is held with `version`. The activity is recorded in the table
-     * when both are released. Until then, activity.rows includes dead.rows, and activity.sstables
-     * covers the sources that have been closed so far. */
+     * when both are released. Until then, activity.rows includes dead.rows. */
     struct lsm_table *table;
     struct lsmi_read_activity activity;
     struct model_dead_counts dead;
@@ -64,7 +78,11 @@ struct lsmi_read {
      * the part of the command before the fence, and fails after them. */
     struct lsm_fence fence;
     struct model_read clipped;
-    struct lsmi_index_read *indexed; /* NULL unless an index or a key list selects the rows */
+    struct lsmi_index_read *indexed;       /* NULL unless an index or a key list selects the rows */
+    struct lsmi_index_read *spare_indexed; /* a closed one whose memory is kept, or NULL */
+    bool keeps_pins;                       /* from the command */
+    bool has_fences;                       /* the table had some when it was pinned */
+    bool is_latest_version;                /* `version` was the table's when it was pinned */
     struct lsmi_dead_tracker tracker;
     uint64_t dead_items; /* dead rows and markers that a `live_only` read has passed */
     /* While the tracker's watch is open, the snapshot of the active memtable that it began at. */
@@ -75,7 +93,8 @@ struct lsmi_read {
     size_t memtable_cap, sstable_cap; /* numbers of allocated sources */
     struct model_source **sources;    /* the sources that this read uses */
     size_t source_count, source_cap;
-    /* In a read of a token range, the SSTables that it needs of each run, followed by NULL. */
+    /* In a read of a token range, the SSTables that it needs of each run, followed by NULL. The
+     * reader of one partition has its own use for them. */
     struct lsm_sstable **files;
     size_t file_cap;
     uint32_t cached_rows;               /* the table's caching.rows_per_partition */
@@ -91,10 +110,22 @@ bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd)
 bool lsmi_read_may_match_sstable(struct lsm_sstable *sst, const struct model_read *cmd);
 bool lsmi_read_includes_key(const struct model_read *cmd, const struct lsm_row_key *key);
 
-/* Closes the sources in the merge. */
+/* Returns whether all of the SSTable's data for the command is repaired, by s->repair_state. */
+bool lsmi_read_is_repaired(const struct lsmi_read *s, const struct lsm_sstable *sst,
+                           const struct model_read *cmd);
+
+/* Initializes a zeroed reader. model_partition_merge_fini() frees its memory. */
+void lsmi_partition_reader_init(struct lsmi_partition_reader *r);
+/* Opens s->reader for the partition of `cmd`, over s->sources and the SSTables of s->version. The
+ * read must have storage for a source and a file of each run. Closing the reader's source closes
+ * s->sources too, and is necessary even after a failure, which is NOMEM. */
+BASE_MUST int lsmi_partition_reader_open(struct lsmi_read *s, const struct model_read *cmd,
+                                         bool uses_row_cache);
+
+/* Closes the sources, if any are open, and clears s->merge. */
 void lsmi_read_close_sources(struct lsmi_read *s);
-/* Opens the sources of the pinned version for `cmd` and adds them and `extra` to the merge, which
- * must be empty. Memtables are read as of the sequence numbers `seq` (one entry per memtable, in
+/* Opens the sources of the pinned version for `cmd` and sets s->merge, which must be NULL, to their merge with
+ * `extra`. Memtables are read as of the sequence numbers `seq` (one entry per memtable, in
  * the version's order), or as of s->seq if it is NULL. On failure all sources are closed. */
 BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
                                      const uint64_t (*seq)[LSMI_SHARDS_MAX],
@@ -137,18 +168,19 @@ BASE_MUST int lsmi_read_select_by_rank(struct lsmi_read *s, const struct lsmi_lo
  * Appends the keys to `row_keys`, or returns LIMIT if the limit is to be ignored. */
 BASE_MUST int lsmi_read_select_nearest(struct lsmi_read *s, const struct lsmi_lookup_config *config,
                                        struct base_buf *row_keys, struct base_err *err);
-/* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets *out to
- * NULL if there is none; the caller then reads all rows. `desc` is used only during the call. If it
+/* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets
+ * s->indexed unless there is none; the caller then reads all rows. `desc` is used only during the call. If it
  * is NULL, the read returns the rows listed in cmd->row_keys. */
-BASE_MUST int lsmi_index_read_open(struct lsm_table *table, struct lsmi_read *s,
-                                   struct lsmi_desc *desc, const struct model_read *cmd,
-                                   struct lsmi_index_read **out, struct base_err *err);
+BASE_MUST int lsmi_index_read_open(struct lsmi_read *s, struct lsmi_desc *desc,
+                                   const struct model_read *cmd, struct base_err *err);
 /* Implements the source's partition() for an index read. */
 BASE_MUST int lsmi_index_read_partition(struct lsmi_index_read *r, struct lsmi_read *s,
                                         struct model_partition *out, struct base_err *err);
 /* Implements the source's next() for an index read. */
 BASE_MUST int lsmi_index_read_next(struct lsmi_index_read *r, struct lsmi_read *s,
                                    struct model_item *out, struct base_err *err);
-void lsmi_index_read_close(struct lsmi_index_read *r); /* accepts NULL */
+/* Ends s->indexed, which must be set, and keeps its memory in s->spare_indexed. */
+void lsmi_index_read_close(struct lsmi_read *s);
+void lsmi_index_read_free(struct lsmi_index_read *r); /* of a closed read; accepts NULL */
 
 #endif

@@ -50,16 +50,10 @@ struct lsmi_block *lsmi_block_reuse(struct lsmi_block **slot, uint32_t size)
     return spare;
 }
 
-void lsmi_block_unpin(struct lsmi_block *b)
+void lsmi_block_free(struct lsmi_block *b)
 {
-    if (!b)
-        return;
-    uint32_t refs = atomic_fetch_sub_explicit(&b->refs, 1, memory_order_acq_rel);
-    BASE_ASSERT(refs > 0);
-    if (refs == 1) {
-        free(b->columnar);
-        free(b);
-    }
+    free(b->columnar);
+    free(b);
 }
 
 /* Records. */
@@ -115,8 +109,8 @@ static inline uint32_t load_head(const struct lsmi_keys *keys, uint32_t i)
 /* Compares the suffix of key i with a target that has the same head. If either is shorter than a
  * head, the equal zero-padded heads mean that it is a prefix of the other, so the lengths
  * decide. */
-static int compare_suffix(const struct lsmi_block *b, const struct lsmi_keys *keys, uint32_t i,
-                          struct base_slice target)
+static inline int compare_suffix(const struct lsmi_block *b, const struct lsmi_keys *keys,
+                                 uint32_t i, struct base_slice target)
 {
     struct record r = get_record(b, keys, i);
     if (r.suffix_len < LSMI_HEAD_LEN || target.len < LSMI_HEAD_LEN)
@@ -136,39 +130,33 @@ bool lsmi_block_has_padded_heads(const struct lsmi_block *b)
 }
 
 /* Returns the index of the first head in [lo, hi) that is >= head. */
-static uint32_t heads_lower_bound(const struct lsmi_keys *keys, uint32_t lo, uint32_t hi,
-                                  uint32_t head)
+static inline uint32_t heads_lower_bound(const struct lsmi_keys *keys, uint32_t lo, uint32_t hi,
+                                         uint32_t head)
 {
     const uint8_t *at = keys->heads + (size_t)lo * LSMI_HEAD_LEN;
-    uint32_t n = hi - lo;
+    size_t n = hi - lo;
     if (n == 0)
         return lo;
-    while (n > 1) { /* branchless: the comparison only selects an addend */
-        uint32_t half = n / 2;
-        at += base_get_be32(at + (size_t)(half - 1) * LSMI_HEAD_LEN) < head
-                  ? (size_t)half * LSMI_HEAD_LEN
-                  : 0;
+    while (n > 1) { /* branchless: the compiler emits a conditional move */
+        const size_t half = n / 2;
+        const uint8_t *middle = at + half * LSMI_HEAD_LEN;
+        at = base_get_be32(middle - LSMI_HEAD_LEN) < head ? middle : at;
         n -= half;
     }
     return (uint32_t)((size_t)(at - keys->heads) / LSMI_HEAD_LEN) + (base_get_be32(at) < head);
 }
 
-/* Returns the index of the first key in [lo, hi) that is >= target, or > target if `past`. `target`
- * excludes the common prefix. */
-static uint32_t keys_lower_bound(const struct lsmi_block *b, const struct lsmi_keys *keys,
-                                 uint32_t lo, uint32_t hi, struct base_slice target, bool past,
-                                 bool *equal)
+/* Completes keys_lower_bound() among the keys from `at` on that have the target's head, by
+ * comparing whole suffixes. */
+static uint32_t search_equal_heads(const struct lsmi_block *b, const struct lsmi_keys *keys,
+                                   uint32_t at, uint32_t hi, struct base_slice target, bool past,
+                                   bool *equal)
 {
-    uint32_t head = lsmi_key_head(target);
-    uint32_t at = heads_lower_bound(keys, lo, hi, head);
-    *equal = false;
-    if (at == hi || load_head(keys, at) != head)
-        return at;
-
-    /* Among the keys that have the same head, whole suffixes must be compared. */
+    const uint32_t head = load_head(keys, at);
     uint32_t upto = at + 1;
     if (upto < hi && load_head(keys, upto) == head)
         upto = head == UINT32_MAX ? hi : heads_lower_bound(keys, upto, hi, head + 1);
+
     while (at < upto) {
         uint32_t middle = at + (upto - at) / 2;
         int c = compare_suffix(b, keys, middle, target);
@@ -184,16 +172,42 @@ static uint32_t keys_lower_bound(const struct lsmi_block *b, const struct lsmi_k
     return at;
 }
 
+/* Returns the index of the first key in [lo, hi) that is >= target, or > target if `past`. `target`
+ * excludes the common prefix. */
+static inline uint32_t keys_lower_bound(const struct lsmi_block *b, const struct lsmi_keys *keys,
+                                        uint32_t lo, uint32_t hi, struct base_slice target,
+                                        bool past, bool *equal)
+{
+    const uint32_t head = lsmi_key_head(target), at = heads_lower_bound(keys, lo, hi, head);
+    *equal = false;
+    if (at == hi || load_head(keys, at) != head)
+        return at;
+
+    /* If the partitions have one row each, that of this key is fetched beside its record. */
+    if (keys == &b->keys && at < b->rows.count) {
+        __builtin_prefetch(b->bytes + get_offset(b, b->rows.offsets, at));
+        __builtin_prefetch(b->bytes + get_offset(b, b->rows.offsets, at + 1));
+    }
+    return search_equal_heads(b, keys, at, hi, target, past, equal);
+}
+
 /* If `target` begins with `prefix`, stores the remainder in *suffix and returns 0. Otherwise
  * returns a negative value if it sorts before all keys with that prefix, or a positive value if it
  * sorts after them. */
 static inline int strip_prefix(struct base_slice prefix, struct base_slice target,
                                struct base_slice *suffix)
 {
-    size_t n = prefix.len < target.len ? prefix.len : target.len;
-    int c = n ? memcmp(target.data, prefix.data, n) : 0;
-    if (c)
-        return c;
+    const size_t n = prefix.len < target.len ? prefix.len : target.len;
+    if (n > LSMI_HEAD_LEN) {
+        const int c = memcmp(target.data, prefix.data, n);
+        if (c)
+            return c;
+    } else { /* the prefix of a block of tokens has a byte or two, which do not repay a call */
+        for (size_t i = 0; i < n; i++)
+            if (target.data[i] != prefix.data[i])
+                return target.data[i] - prefix.data[i];
+    }
+
     if (target.len < prefix.len)
         return -1;
     *suffix = base_slice(target.data + prefix.len, target.len - prefix.len);
@@ -201,11 +215,6 @@ static inline int strip_prefix(struct base_slice prefix, struct base_slice targe
 }
 
 /* Data blocks. */
-
-bool lsmi_block_continues(const struct lsmi_block *b)
-{
-    return b->flags & LSMI_BLOCK_CONTINUES;
-}
 
 uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice pkey, bool *equal)
 {
@@ -219,18 +228,6 @@ uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice
         return !*equal;
     }
     return keys_lower_bound(b, &b->keys, 0, b->keys.count, suffix, false, equal);
-}
-
-void lsmi_block_prefetch_partition(const struct lsmi_block *b, struct base_slice key)
-{
-    if (!(b->shape & LSMI_SHAPE_SINGLE_ROWS) || key.len < b->prefix.len + LSMI_HEAD_LEN)
-        return;
-    const uint32_t i =
-        heads_lower_bound(&b->keys, 0, b->keys.count - 1, base_get_be32(key.data + b->prefix.len));
-    for (uint32_t next = 0; next < 2; next++) { /* the start and the end of each record */
-        __builtin_prefetch(b->bytes + get_offset(b, b->keys.offsets, i + next));
-        __builtin_prefetch(b->bytes + get_offset(b, b->rows.offsets, i + next));
-    }
 }
 
 int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf)
@@ -309,7 +306,8 @@ bool lsmi_extras_decode(struct base_slice extras, struct lsmi_block_partition *p
            (p->continued || !needs_continued);
 }
 
-bool lsmi_partition_decode(struct base_slice body, bool extra, struct lsmi_block_partition *p)
+__attribute__((always_inline)) static inline bool
+decode_partition(struct base_slice body, bool extra, struct lsmi_block_partition *p)
 {
     struct base_reader in = base_reader(body);
     struct base_slice ckey_prefix;
@@ -324,8 +322,13 @@ bool lsmi_partition_decode(struct base_slice body, bool extra, struct lsmi_block
     return true;
 }
 
+bool lsmi_partition_decode(struct base_slice body, bool extra, struct lsmi_block_partition *p)
+{
+    return decode_partition(body, extra, p);
+}
+
 /* Returns the index of partition i's first row, which is the first field of its record body. */
-static uint32_t row_begin_of(const struct lsmi_block *b, uint32_t i)
+static inline uint32_t row_begin_of(const struct lsmi_block *b, uint32_t i)
 {
     struct record r = get_record(b, &b->keys, i);
     struct base_reader in = {r.body, r.end};
@@ -345,7 +348,7 @@ void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
         out->ckey_prefix = b->columnar->ckey_prefix;
     } else {
         struct record r = get_record(b, &b->keys, i);
-        ok = lsmi_partition_decode(body_of(&r), r.flag_bit, out);
+        ok = decode_partition(body_of(&r), r.flag_bit, out);
     }
     BASE_ASSERT(ok);
     out->row_end = i + 1 < b->keys.count ? row_begin_of(b, i + 1) : b->rows.count;
@@ -601,14 +604,6 @@ int lsmi_index_compare(const struct lsmi_block *b, uint32_t i, struct base_slice
     uint32_t own_head = load_head(&b->keys, i), other_head = lsmi_key_head(suffix);
     return own_head != other_head ? (own_head > other_head) - (own_head < other_head)
                                   : compare_suffix(b, &b->keys, i, suffix);
-}
-
-void lsmi_index_child(const struct lsmi_block *b, uint32_t i, uint64_t *offset, uint32_t *frame_len)
-{
-    BASE_ASSERT(i < b->keys.count);
-    uint32_t begin = i ? base_get_le32(b->child_ends + (size_t)(i - 1) * 4) : 0;
-    *offset = b->child_base + begin;
-    *frame_len = base_get_le32(b->child_ends + (size_t)i * 4) - begin;
 }
 
 struct base_slice lsmi_index_outline(const struct lsmi_block *b, uint32_t i)

@@ -16,6 +16,7 @@
 
 #include <stdatomic.h>
 
+#include "lsm/sstable/block_layout.h"
 #include "model/columnar/columnar.h"
 #include "model/row/row.h"
 #include "model/type/key.h"
@@ -82,7 +83,18 @@ static inline void lsmi_block_pin(struct lsmi_block *b)
 {
     atomic_fetch_add_explicit(&b->refs, 1, memory_order_relaxed);
 }
-void lsmi_block_unpin(struct lsmi_block *b); /* accepts NULL */
+void lsmi_block_free(struct lsmi_block *b); /* for lsmi_block_unpin() */
+/* Drops a reference, and frees the block with the last one. Accepts NULL. */
+static inline void lsmi_block_unpin(struct lsmi_block *b)
+{
+    if (!b)
+        return;
+
+    const uint32_t refs = atomic_fetch_sub_explicit(&b->refs, 1, memory_order_acq_rel);
+    BASE_ASSERT(refs > 0);
+    if (refs == 1)
+        lsmi_block_free(b);
+}
 /* Returns the number of bytes that the block is charged in the cache. */
 static inline size_t lsmi_block_cost(const struct lsmi_block *b)
 {
@@ -121,14 +133,15 @@ struct lsmi_block_partition {
 };
 
 /* Returns true if the last partition continues in the next block. */
-bool lsmi_block_continues(const struct lsmi_block *b);
+static inline bool lsmi_block_continues(const struct lsmi_block *b)
+{
+    return b->flags & LSMI_BLOCK_CONTINUES;
+}
 /* Returns the index of the first partition >= pkey, or the number of partitions if there is none.
  * *equal is set on an exact match. */
 uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice pkey, bool *equal);
 void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
                               struct lsmi_block_partition *out);
-/* Prefetches the records of the partition `key`, if the block has LSMI_SHAPE_SINGLE_ROWS. */
-void lsmi_block_prefetch_partition(const struct lsmi_block *b, struct base_slice key);
 /* Replaces the contents of `buf` with the full key of partition i. */
 BASE_MUST int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf);
 /* Returns the index of the partition's first row >= ckey (> ckey if `past`), or p->row_end if there
@@ -171,8 +184,14 @@ BASE_MUST int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int6
 /* Returns the last child whose separator is <= key, or 0 if all separators are greater. */
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key);
 /* Returns the file offset and frame length of child i of an index block. */
-void lsmi_index_child(const struct lsmi_block *b, uint32_t i, uint64_t *offset,
-                      uint32_t *frame_len);
+static inline void lsmi_index_child(const struct lsmi_block *b, uint32_t i, uint64_t *offset,
+                                    uint32_t *frame_len)
+{
+    BASE_ASSERT(i < b->keys.count);
+    const uint32_t begin = i ? base_get_le32(b->child_ends + (size_t)(i - 1) * 4) : 0;
+    *offset = b->child_base + begin;
+    *frame_len = base_get_le32(b->child_ends + (size_t)i * 4) - begin;
+}
 /* Returns the outline (outline.h) of child i of an index block, or an empty slice. */
 struct base_slice lsmi_index_outline(const struct lsmi_block *b, uint32_t i);
 /* Fills the `size` bytes at `out` with separator i, truncated or padded with zeros. Returns the

@@ -232,6 +232,7 @@ static bool reserve_slot(struct shard *s)
 static void prefetch_block(const struct lsmi_block *b)
 {
     const uint8_t *at = (const uint8_t *)b;
+#pragma GCC unroll 13
     for (size_t i = 0; i < 13; i++) /* the struct, then heads, offsets and the prefix */
         __builtin_prefetch(at + i * 64);
 }

@@ -25,8 +25,7 @@ static int seek_to_position(struct lsmi_sst_cursor *c, const struct lsmi_run_pos
     model_token_put(token, span->after + 1);
     struct base_slice key =
         position->key->len ? base_buf_view(position->key) : base_slice(token, sizeof token);
-    int rc = lsmi_cursor_set_target(c, key, (struct base_slice){0}, false);
-    return rc == BASE_OK ? lsmi_cursor_seek(c, err) : base_err_no_memory(err, "export");
+    return lsmi_cursor_seek(c, key, err);
 }
 
 /* Collects blocks into `run`, starting at the cursor and skipping blocks before the file offset

@@ -28,7 +28,7 @@ int lsmi_cursor_new(struct lsmi_sst_cursor **out)
     if (!c)
         return BASE_E_NOMEM;
     base_buf_init(&c->target, MODEL_PKEY_LEN_MAX + MODEL_CKEY_LEN_MAX + 1);
-    base_buf_init(&c->pkey, MODEL_PKEY_LEN_MAX + 64);
+    base_buf_init(&c->pkey_copy, MODEL_PKEY_LEN_MAX + 64);
     base_buf_init(&c->bound, MODEL_CKEY_LEN_MAX);
     return BASE_OK;
 }
@@ -39,7 +39,7 @@ void lsmi_cursor_free(struct lsmi_sst_cursor *c)
         return;
     lsmi_cursor_detach(c);
     base_buf_fini(&c->target);
-    base_buf_fini(&c->pkey);
+    base_buf_fini(&c->pkey_copy);
     base_buf_fini(&c->bound);
     lsmi_block_unpin(c->spare);
     free(c->ckey);
@@ -87,9 +87,11 @@ void lsmi_cursor_detach(struct lsmi_sst_cursor *c)
 {
     if (!c->sst)
         return;
-    for (uint32_t i = 0; i + 1 < c->sst->footer.levels; i++)
+    c->path[c->sst->footer.levels - 1].block = NULL;
+    for (uint32_t i = 0; i + 1 < c->sst->footer.levels; i++) {
         lsmi_block_unpin(c->path[i].block);
-    memset(c->path, 0, sizeof c->path);
+        c->path[i].block = NULL;
+    }
     lsmi_block_unpin(c->static_block);
     c->static_block = NULL;
     release_data_block(c);
@@ -186,23 +188,12 @@ static void extend_for_read_ahead(const struct lsmi_sst_cursor *c, int direction
     }
 }
 
-/* Returns a pinned block from the cache, the window or the file. `direction` is +1 or -1 to allow
- * read-ahead if this is the leaf's current child, and 0 otherwise. */
-static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offset, uint32_t len,
-                       int direction, struct lsmi_block **out, struct base_err *err)
+/* Implements fetch_block() for a block that `cache`, which may be NULL, does not have. */
+__attribute__((noinline)) static int read_block(struct lsmi_sst_cursor *c, struct lsmi_cache *cache,
+                                                uint32_t level, uint64_t offset, uint32_t len,
+                                                int direction, struct lsmi_block **out,
+                                                struct base_err *err)
 {
-    struct lsmi_cache *cache = c->scan && level == 0 ? NULL : lsmi_sst_get_cache(c->sst, level);
-    const enum lsmi_cache_part part = lsmi_sst_get_cache_part(c->sst, level);
-    *out = cache ? lsmi_cache_find(cache, part, c->sst->file_no, offset) : NULL;
-    if (*out) {
-        if (BASE_LIKELY((*out)->level == level))
-            return BASE_OK;
-        lsmi_block_unpin(*out);
-        *out = NULL;
-        return lsmi_sst_fail_corrupt(c->sst, "index", offset,
-                                     "entry points to a block at the wrong level", err);
-    }
-
     c->has_read_index |= level > 0;
     if (!is_in_window(c, offset, len)) {
         uint64_t from = offset, upto = offset + len;
@@ -225,15 +216,35 @@ static int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offse
     const bool is_spared = c->spares_cache && level == 0 && c->run >= BLOCKS_BEFORE_MAX_READ_AHEAD;
     const bool is_scanned = level == 0 && c->run >= BLOCKS_BEFORE_READ_AHEAD;
     if (cache && !is_spared)
-        lsmi_cache_offer(cache, part, *out,
+        lsmi_cache_offer(cache, lsmi_sst_get_cache_part(c->sst, level), *out,
                          is_scanned ? LSMI_ADMIT_IF_FREE : LSMI_ADMIT_SECOND_OFFER);
     return BASE_OK;
 }
 
+/* Returns a pinned block from the cache, the window or the file. `direction` is +1 or -1 to allow
+ * read-ahead if this is the leaf's current child, and 0 otherwise. */
+static inline int fetch_block(struct lsmi_sst_cursor *c, uint32_t level, uint64_t offset,
+                              uint32_t len, int direction, struct lsmi_block **out,
+                              struct base_err *err)
+{
+    struct lsmi_cache *cache = c->scan && level == 0 ? NULL : lsmi_sst_get_cache(c->sst, level);
+    const enum lsmi_cache_part part = lsmi_sst_get_cache_part(c->sst, level);
+    *out = cache ? lsmi_cache_find(cache, part, c->sst->file_no, offset) : NULL;
+    if (!*out)
+        return read_block(c, cache, level, offset, len, direction, out, err);
+    if (BASE_LIKELY((*out)->level == level))
+        return BASE_OK;
+
+    lsmi_block_unpin(*out);
+    *out = NULL;
+    return lsmi_sst_fail_corrupt(c->sst, "index", offset,
+                                 "entry points to a block at the wrong level", err);
+}
+
 /* Returns child i of an index block, pinned, or its outline if that suffices. `direction` is as for
  * fetch_block(). */
-static int fetch_child(struct lsmi_sst_cursor *c, const struct lsmi_block *index, uint32_t i,
-                       int direction, struct lsmi_block **out, struct base_err *err)
+static inline int fetch_child(struct lsmi_sst_cursor *c, const struct lsmi_block *index, uint32_t i,
+                              int direction, struct lsmi_block **out, struct base_err *err)
 {
     uint64_t offset;
     uint32_t len;
@@ -317,7 +328,7 @@ int lsmi_cursor_report_corruption(const struct lsmi_sst_cursor *c, uint32_t leve
 }
 
 /* Loads the leaf's current child into `data`. */
-static int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
+static inline int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err *err)
 {
     const struct lsmi_sst_path_entry *leaf = &c->path[0];
     uint64_t offset;
@@ -335,7 +346,7 @@ static int fetch_data(struct lsmi_sst_cursor *c, int direction, struct base_err 
 }
 
 /* Loads the current child of path[level - 1] into path[level - 2].block. */
-static int fetch_index(struct lsmi_sst_cursor *c, uint32_t level, struct base_err *err)
+static inline int fetch_index(struct lsmi_sst_cursor *c, uint32_t level, struct base_err *err)
 {
     const struct lsmi_sst_path_entry *parent = &c->path[level - 1];
     struct lsmi_sst_path_entry *child = &c->path[level - 2];
@@ -366,9 +377,8 @@ int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slice pkey,
     return BASE_OK;
 }
 
-int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_err *err)
+int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_slice target, struct base_err *err)
 {
-    struct base_slice target = base_buf_view(&c->target);
     BASE_ASSERT(c->sst->root->keys.count > 0);
     c->run = 0;
     c->has_read_index = false;

@@ -42,7 +42,7 @@ struct lsmi_sst_cursor {
     size_t window_cap, window_len;
     size_t read_ahead_max;  /* bytes */
     uint64_t window_at;     /* file offset of `window` */
-    struct base_buf target; /* the key to seek to */
+    struct base_buf target; /* see lsmi_cursor_set_target() */
 
     /* Iterator state, managed by source.c: */
     const struct model_read *cmd; /* the read command; borrowed */
@@ -54,7 +54,8 @@ struct lsmi_sst_cursor {
     enum lsmi_sst_state state;
     uint32_t part;                    /* index of the current partition in `data` */
     struct lsmi_block_partition head; /* its record in `data` */
-    struct base_buf pkey;             /* token and key of the current partition */
+    struct base_slice pkey;           /* token and key of the current partition */
+    struct base_buf pkey_copy;        /* holds `pkey`, unless the command does */
     struct lsmi_block *static_block;  /* holds the partition's static row; pinned */
     size_t slice;                     /* index into the command's slices */
     enum lsmi_slice_phase phase;
@@ -84,9 +85,10 @@ void lsmi_cursor_detach(struct lsmi_sst_cursor *c);
  * with that prefix. */
 BASE_MUST int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slice pkey,
                                      struct base_slice ckey, bool past);
-/* Moves to the last data block that begins at or before c->target. The SSTable must not be
+/* Moves to the last data block that begins at or before `target`. The SSTable must not be
  * empty. */
-BASE_MUST int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_err *err);
+BASE_MUST int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_slice target,
+                               struct base_err *err);
 /* Moves to the next (+1) or previous (-1) data block. If there is none, sets *moved to false and
  * leaves the cursor in place. */
 BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved,

@@ -340,7 +340,7 @@ bool lsmi_sst_writer_is_empty(const struct lsmi_sst_writer *w);
 BASE_MUST int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                                         const struct model_read *cmd, struct base_err *err);
 /* Limits the read-ahead of a source that is one of `count` inputs of a merge. The source must be
- * open and not deferred. */
+ * open. */
 void lsmi_sst_source_share_read_ahead(struct lsmi_sst_source *src, size_t count);
 /* Makes an open source over a token range continue with other SSTables, each of which it opens when
  * the previous one has ended. `followers` ends with NULL, and their keys ascend without overlap.

@@ -63,7 +63,7 @@ static int fail_corrupt(const struct lsmi_sst_cursor *c, const char *what, struc
 /* Positioning within a partition. */
 
 /* Makes partition `part` of the current block the current partition. */
-static int select_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_err *err)
+static inline int select_partition(struct lsmi_sst_cursor *c, uint32_t part, struct base_err *err)
 {
     const size_t size = lsmi_block_item_capacity(c->data);
     if (BASE_UNLIKELY(size > c->ckey_cap) &&
@@ -112,7 +112,7 @@ static int move_within_partition(struct lsmi_sst_cursor *c, int direction, struc
     prefetch_columnar(c->data);
     if (direction > 0 && !c->scan)
         prefetch_next_blocks(c);
-    uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
+    uint32_t at = lsmi_block_find_partition(c->data, c->pkey, &equal);
     if (!equal || (direction > 0 && at != 0))
         return fail_corrupt(c, "partition does not continue in the adjacent block", err);
     BASE_TRY(select_partition(c, at, err));
@@ -127,9 +127,9 @@ static int seek_within_partition(struct lsmi_sst_cursor *c, struct base_slice ck
                                  struct base_err *err)
 {
     bool equal;
-    BASE_TRY(explain(c, lsmi_cursor_set_target(c, base_buf_view(&c->pkey), ckey, past), err));
-    BASE_TRY(lsmi_cursor_seek(c, err));
-    uint32_t at = lsmi_block_find_partition(c->data, base_buf_view(&c->pkey), &equal);
+    BASE_TRY(explain(c, lsmi_cursor_set_target(c, c->pkey, ckey, past), err));
+    BASE_TRY(lsmi_cursor_seek(c, base_buf_view(&c->target), err));
+    uint32_t at = lsmi_block_find_partition(c->data, c->pkey, &equal);
     if (!equal)
         return fail_corrupt(c, "the index points to a block that does not contain the partition",
                             err);
@@ -205,7 +205,7 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
         return BASE_OK;
 
     if (far.len) {
-        BASE_TRY(explain(c, lsmi_cursor_set_target(c, base_buf_view(&c->pkey), far, false), err));
+        BASE_TRY(explain(c, lsmi_cursor_set_target(c, c->pkey, far, false), err));
         if (!lsmi_cursor_neighbour_may_hold(c, direction))
             return BASE_OK;
     }
@@ -416,9 +416,9 @@ static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, st
     if (!c->head.static_elsewhere)
         return BASE_OK;
 
-    BASE_TRY(lsmi_cursor_fetch_by_key(c, base_buf_view(&c->pkey), &c->static_block, err));
+    BASE_TRY(lsmi_cursor_fetch_by_key(c, c->pkey, &c->static_block, err));
     bool equal;
-    uint32_t at = lsmi_block_find_partition(c->static_block, base_buf_view(&c->pkey), &equal);
+    uint32_t at = lsmi_block_find_partition(c->static_block, c->pkey, &equal);
     if (equal) {
         struct lsmi_block_partition first;
         lsmi_block_get_partition(c->static_block, at, &first);
@@ -428,17 +428,27 @@ static int load_static_row(struct lsmi_sst_cursor *c, struct base_slice *out, st
 }
 
 /* Starts reading the partition at `part`. c->pkey must already be set. */
-static int open_partition(struct lsmi_sst_cursor *c, uint32_t part, struct model_partition *out,
-                          struct base_err *err)
+static inline int open_partition(struct lsmi_sst_cursor *c, uint32_t part,
+                                 struct model_partition *out, struct base_err *err)
 {
     BASE_TRY(select_partition(c, part, err));
     c->state = LSMI_SST_PARTITION;
     c->open = MODEL_DELETION_NONE;
     c->phase = c->cmd->slices.count ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
     c->slice = c->cmd->reversed && c->cmd->slices.count ? c->cmd->slices.count - 1 : 0;
-    struct base_slice static_row;
-    BASE_TRY(load_static_row(c, &static_row, err));
-    *out = (struct model_partition){base_buf_view(&c->pkey), c->head.deletion, static_row};
+
+    /* An unbounded slice of a partition that has only this block needs no search. */
+    const struct model_range *slice = c->cmd->slices.ranges;
+    if (c->cmd->slices.count && !slice->lo.len && !slice->hi.len && !c->head.continued &&
+        !continues_in_next_block(c)) {
+        c->row = c->cmd->reversed ? c->head.row_end : c->head.row_begin;
+        c->stop = c->cmd->reversed ? c->head.row_begin : c->head.row_end;
+        c->phase = LSMI_SLICE_ROWS;
+    }
+
+    *out = (struct model_partition){c->pkey, c->head.deletion, {0}};
+    if (c->static_block || c->head.static_row.len || c->head.static_elsewhere)
+        return load_static_row(c, &out->static_row, err);
     return BASE_OK;
 }
 
@@ -459,12 +469,12 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
         near =
             cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
 
-    BASE_TRY(explain(c, base_buf_set(&c->pkey, cmd->pkey), err));
-    BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, cmd->reversed && near.len == 0),
-                     err));
-
-    BASE_TRY(lsmi_cursor_seek(c, err));
-    lsmi_block_prefetch_partition(c->data, cmd->pkey);
+    struct base_slice target = c->pkey = cmd->pkey;
+    if (near.len || cmd->reversed) {
+        BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, !near.len), err));
+        target = base_buf_view(&c->target);
+    }
+    BASE_TRY(lsmi_cursor_seek(c, target, err));
 
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->data, cmd->pkey, &equal);
@@ -493,8 +503,7 @@ static int seek_range(struct lsmi_sst_cursor *c, int64_t after, uint32_t *part,
     struct base_slice start = base_slice(first, sizeof first);
     if (cmd->start_pkey.len && base_slice_compare(cmd->start_pkey, start) > 0)
         start = cmd->start_pkey;
-    BASE_TRY(explain(c, lsmi_cursor_set_target(c, start, (struct base_slice){0}, false), err));
-    BASE_TRY(lsmi_cursor_seek(c, err));
+    BASE_TRY(lsmi_cursor_seek(c, start, err));
     *part = lsmi_block_find_partition(c->data, start, &equal);
     return BASE_OK;
 }
@@ -546,7 +555,8 @@ static int open_next_in_range(struct lsmi_sst_cursor *c, struct model_partition 
             prefetch_next_blocks(c);
         part = 0;
     }
-    BASE_TRY(explain(c, lsmi_block_copy_pkey(c->data, part, &c->pkey), err));
+    BASE_TRY(explain(c, lsmi_block_copy_pkey(c->data, part, &c->pkey_copy), err));
+    c->pkey = base_buf_view(&c->pkey_copy);
     const int64_t token = model_token_get(c->pkey.data);
     if (token > c->cmd->token_upto)
         return BASE_OK;
@@ -691,7 +701,6 @@ static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
     c->is_at_start_block = false;
     src->source.ops = &source_ops;
     src->sst = sst;
-    src->cmd = cmd;
     return BASE_OK;
 }
 
@@ -705,94 +714,6 @@ int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *s
                               const struct model_read *cmd, struct base_err *err)
 {
     return init_source(src, sst, cmd, true, err);
-}
-
-/* Deferred opening. The source passes through three sets of operations: before its partition,
- * before the placeholder, and after it. Only then does it get a cursor and become an ordinary
- * source. Most deferred sources are closed before that. */
-
-/* Returns the clustering bound at which the read reaches the SSTable's data. */
-static struct base_slice get_near_bound(const struct lsm_sstable *sst, const struct model_read *cmd)
-{
-    return lsmi_key_prefix_view(cmd->reversed ? &sst->bounds.above : &sst->bounds.below);
-}
-
-static void close_deferred(struct model_source *src)
-{
-    to_sst_source(src)->sst = NULL;
-}
-
-static int skip_deferred_partition(struct model_source *src, struct model_partition *out,
-                                   struct base_err *err)
-{
-    (void)src, (void)err;
-    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
-    return BASE_OK;
-}
-
-static int open_deferred_partition(struct model_source *src, struct model_item *out,
-                                   struct base_err *err)
-{
-    struct lsmi_sst_source *s = to_sst_source(src);
-    struct model_partition partition;
-    *out = (struct model_item){.kind = MODEL_ITEM_END};
-    BASE_TRY(init_source(s, s->sst, s->cmd, false, err));
-    BASE_TRY(source_partition(src, &partition, err));
-    return source_next(src, out, err);
-}
-
-static int return_placeholder(struct model_source *src, struct model_item *out,
-                              struct base_err *err)
-{
-    static const struct model_source_ops ops = {.partition = skip_deferred_partition,
-                                                .next = open_deferred_partition,
-                                                .close = close_deferred};
-    const struct lsmi_sst_source *s = to_sst_source(src);
-    (void)err;
-    *out = (struct model_item){.kind = MODEL_ITEM_MARKER,
-                               .ckey = get_near_bound(s->sst, s->cmd),
-                               .before = MODEL_DELETION_NONE,
-                               .after = MODEL_DELETION_NONE};
-    src->ops = &ops;
-    return BASE_OK;
-}
-
-static int assume_partition(struct model_source *src, struct model_partition *out,
-                            struct base_err *err)
-{
-    static const struct model_source_ops ops = {
-        .partition = skip_deferred_partition, .next = return_placeholder, .close = close_deferred};
-    (void)err;
-    *out = (struct model_partition){to_sst_source(src)->cmd->pkey, MODEL_DELETION_NONE, {0}};
-    src->ops = &ops;
-    return BASE_OK;
-}
-
-/* Returns whether the read is of one partition and starts outside the SSTable's bounds. */
-static bool can_defer(const struct lsm_sstable *sst, const struct model_read *cmd)
-{
-    const struct base_slice bound = get_near_bound(sst, cmd);
-    if (!bound.len || !cmd->pkey.len || !cmd->slices.count)
-        return false;
-    const struct base_slice start =
-        cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
-    return !start.len || (base_slice_compare(start, bound) < 0) != cmd->reversed;
-}
-
-int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                              const struct model_read *cmd, struct base_err *err)
-{
-    static const struct model_source_ops ops = {
-        .partition = assume_partition, .next = return_placeholder, .close = close_deferred};
-    if (!can_defer(sst, cmd))
-        return init_source(src, sst, cmd, false, err);
-    *src = (struct lsmi_sst_source){{&ops}, sst, cmd, src->cursor, src->hidden_before};
-    return BASE_OK;
-}
-
-bool lsmi_sst_source_is_deferred(const struct lsmi_sst_source *src)
-{
-    return src->source.ops != &source_ops;
 }
 
 void lsmi_sst_source_fini(struct lsmi_sst_source *src)

@@ -175,7 +175,6 @@ void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice p
 struct lsmi_sst_source {
     struct model_source source;
     struct lsm_sstable *sst;
-    const struct model_read *cmd;
     /* If not NULL, reused by the next lsmi_sst_source_init(). Freed by lsmi_sst_source_fini(). */
     struct lsmi_sst_cursor *cursor;
     /* Selects the hidden ranges that the source skips (lsmi_sst_get_hidden()); 0 selects all. It
@@ -186,14 +185,6 @@ struct lsmi_sst_source {
  * closed. `src` must be zeroed or closed. Fails with NOMEM. */
 BASE_MUST int lsmi_sst_source_init(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                                    const struct model_read *cmd, struct base_err *err);
-/* Like lsmi_sst_source_init(), for an input of the merge. If the read is of one partition and
- * starts outside the SSTable's clustering bounds, the source reads nothing until the merge gets
- * there. It assumes that it has the partition, and returns a placeholder (model/row/merge.h). The
- * caller keeps a reference to `sst` until the source is closed. */
-BASE_MUST int lsmi_sst_source_init_lazy(struct lsmi_sst_source *src, struct lsm_sstable *sst,
-                                        const struct model_read *cmd, struct base_err *err);
-/* Returns whether such a source has not yet had to search its SSTable. */
-bool lsmi_sst_source_is_deferred(const struct lsmi_sst_source *src);
 /* Closes the source if it is open, and frees the memory kept for reuse. `src` may be zeroed. */
 void lsmi_sst_source_fini(struct lsmi_sst_source *src);
 

@@ -279,10 +279,9 @@ static int check_all_blocks(struct verify *v, struct base_err *err)
 {
     struct lsmi_sst_cursor *c = v->cursor;
     const struct lsmi_footer *f = &v->sst->footer;
-    BASE_ASSERT(c->target.len == 0); /* so the seek leads to the first block */
     bool moved = v->sst->root->keys.count > 0;
     if (moved)
-        BASE_TRY(lsmi_cursor_seek(c, err));
+        BASE_TRY(lsmi_cursor_seek(c, BASE_SLICE_LIT(""), err));
 
     while (moved) {
         for (uint32_t level = f->levels; level >= 1; level--) {

@@ -111,9 +111,7 @@ int lsmi_page_read(struct lsmi_sst_cursor *c, const struct lsmi_quantizer *q, ui
     bool is_found;
     if (c->sst->root->keys.count == 0)
         return lsmi_page_fail(c, err);
-    if (lsmi_cursor_set_target(c, key, (struct base_slice){0}, false) != BASE_OK)
-        return base_err_no_memory(err, "vector search");
-    BASE_TRY(lsmi_cursor_seek(c, err));
+    BASE_TRY(lsmi_cursor_seek(c, key, err));
     const uint32_t at = lsmi_block_find_partition(c->data, key, &is_found);
     if (!is_found)
         return lsmi_page_fail(c, err);

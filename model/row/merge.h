@@ -17,10 +17,6 @@
  * the marker is placed BEFORE (lo) or AFTER (hi) the row. A marker's position is never AT, so it
  * never ties with a row.
  *
- * An input of the merge may begin a partition with a placeholder: a marker without deletions, whose
- * key precedes the input's other items in reading order and is not the key of a row. The merge does
- * not ask that input for more until it has returned everything before the placeholder.
- *
  * An item's bytes are valid until the next call to the source, and a partition's until the next
  * call to partition(). An error ends the source permanently. */
 #ifndef MODEL_ROW_MERGE_H

@@ -125,6 +125,9 @@ struct model_read {
     /* SQL looks up rows of a transactional table by their whole primary key. Such reads of one
      * statement see the same moment even outside BEGIN. Not sent to other processes. */
     bool is_transactional_lookup;
+    /* The store's source keeps what it pins after its last partition, so that lsm_read_move() can
+     * use it again. Not sent to other processes. */
+    bool keeps_pins;
     uint64_t row_limit;           /* UINT64_MAX for no limit */
     uint64_t partition_row_limit; /* per partition; UINT64_MAX for no limit */
     uint64_t size_bytes_max;      /* page size in bytes; UINT64_MAX for no limit */

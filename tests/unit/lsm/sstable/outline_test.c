@@ -223,7 +223,7 @@ TEST_LOOP(projected_reads_do_not_read_large_values, 0, BASE_COUNT(shapes))
     ck_ok(dump(f.sst, &cmd, &before, &f.err), f.err);
     ck_assert_int_eq(lsmi_cursor_new(&c), BASE_OK);
     lsmi_cursor_attach(c, f.sst, true);
-    ck_ok(lsmi_cursor_seek(c, &f.err), f.err);
+    ck_ok(lsmi_cursor_seek(c, BASE_SLICE_LIT(""), &f.err), f.err);
     while (moved) {
         if (lsmi_index_outline(c->path[0].block, c->path[0].at).len)
             ck_assert(sim_fs_flip(f.fs, "t.sst", c->data->offset + c->data->frame_len / 2, 0));
@@ -285,7 +285,7 @@ TEST(verification_finds_an_outline_that_differs)
     setup(&f, 4, &shapes[0], true);
     ck_assert_int_eq(lsmi_cursor_new(&c), BASE_OK);
     lsmi_cursor_attach(c, f.sst, true);
-    ck_ok(lsmi_cursor_seek(c, &f.err), f.err);
+    ck_ok(lsmi_cursor_seek(c, BASE_SLICE_LIT(""), &f.err), f.err);
     while (moved && (outline = lsmi_index_outline(c->path[0].block, c->path[0].at)).len == 0)
         ck_ok(lsmi_cursor_move(c, 1, &moved, &f.err), f.err);
     ck_assert(moved);
