@@ -218,7 +218,7 @@ static inline int strip_prefix(struct base_slice prefix, struct base_slice targe
 
 uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice pkey, bool *equal)
 {
-    struct base_slice suffix;
+    struct base_slice suffix = {0};
     int c = strip_prefix(b->prefix, pkey, &suffix);
     *equal = false;
     if (c)
@@ -357,7 +357,7 @@ void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
 uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block_partition *p,
                              struct base_slice ckey, bool past)
 {
-    struct base_slice suffix;
+    struct base_slice suffix = {0};
     bool equal;
     if (b->columnar)
         return model_columnar_find_row(b->columnar, ckey, past);
@@ -586,7 +586,7 @@ int lsmi_block_gather(const struct lsmi_block *b, uint32_t *part, int64_t token_
 uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key)
 {
     BASE_ASSERT(b->keys.count > 0);
-    struct base_slice suffix;
+    struct base_slice suffix = {0};
     bool equal;
     int c = strip_prefix(b->prefix, key, &suffix);
     if (c)
@@ -597,7 +597,7 @@ uint32_t lsmi_index_find(const struct lsmi_block *b, struct base_slice key)
 
 int lsmi_index_compare(const struct lsmi_block *b, uint32_t i, struct base_slice key)
 {
-    struct base_slice suffix;
+    struct base_slice suffix = {0};
     int c = strip_prefix(b->prefix, key, &suffix);
     if (c)
         return -c;
