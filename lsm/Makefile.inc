@@ -149,6 +149,8 @@ liblsm_la_SOURCES = \
 	lsm/sstable/block_export.c \
 	lsm/sstable/block_import.c \
 	lsm/sstable/block_layout.h \
+	lsm/sstable/block_map.c \
+	lsm/sstable/block_map.h \
 	lsm/sstable/block_unpack.c \
 	lsm/sstable/cursor.c \
 	lsm/sstable/cursor.h \

@@ -13,27 +13,10 @@
 /* A new filter has at most 1 GiB, because a frame holds less than 2 GiB. More keys only raise its
  * rate of false positives. */
 #define NEW_LINES_MAX (LINES_MAX / 4)
-#define MIX 0x9e3779b97f4a7c15u
 #define LINE_BITS 512
 /* The line count of a filter that is sized from a hint is a multiple of this number, so that
  * fold_filter() has many divisors to choose from. */
 #define FOLD_MULTIPLE 360
-
-static inline uint64_t hash_token(int64_t token)
-{
-    /* The tokens of a node or an SSTable come from a few ranges of the ring and so have similar
-     * high bits. Mix them so that every bit of the hash varies. */
-    uint64_t h = (uint64_t)token;
-    h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
-    h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
-    return h ^ h >> 32;
-}
-
-/* Returns the 64-byte line that the hash selects. */
-static inline const uint8_t *line_of(const struct lsmi_bloom *bloom, uint64_t h)
-{
-    return bloom->lines + ((h & UINT32_MAX) * bloom->line_count >> 32) * LSMI_BLOOM_LINE;
-}
 
 bool lsmi_bloom_parse(struct base_slice section, struct lsmi_bloom *out)
 {
@@ -49,35 +32,15 @@ bool lsmi_bloom_parse(struct base_slice section, struct lsmi_bloom *out)
     return true;
 }
 
-void lsmi_bloom_prefetch(const struct lsmi_bloom *bloom, int64_t token)
-{
-    const uint8_t *line = line_of(bloom, hash_token(token));
-    __builtin_prefetch(line);
-    __builtin_prefetch(line + LSMI_BLOOM_LINE - 1); /* lines are not aligned in memory */
-}
-
-bool lsmi_bloom_may_contain(const struct lsmi_bloom *bloom, int64_t token)
-{
-    uint64_t h = hash_token(token);
-    const uint8_t *line = line_of(bloom, h);
-    for (uint32_t i = 0; i < bloom->probes; i++) {
-        h *= MIX;
-        uint64_t bit = h >> 55;
-        if (!(line[bit >> 3] >> (bit & 7) & 1))
-            return false;
-    }
-    return true;
-}
-
 /* Building. */
 
 static void add_token(uint8_t *section, uint32_t line_count, int64_t token)
 {
     struct lsmi_bloom bloom = {section + LSMI_BLOOM_HEADER, line_count, section[0]};
-    uint64_t h = hash_token(token);
-    uint8_t *line = section + (line_of(&bloom, h) - section);
+    uint64_t h = lsmi_bloom_hash(token);
+    uint8_t *line = section + (lsmi_bloom_get_line(&bloom, h) - section);
     for (uint32_t i = 0; i < bloom.probes; i++) {
-        h *= MIX;
+        h *= LSMI_BLOOM_MIX;
         uint64_t bit = h >> 55;
         line[bit >> 3] = (uint8_t)(line[bit >> 3] | 1u << (bit & 7));
     }

@@ -18,10 +18,38 @@ struct lsmi_bloom {
 };
 /* Initializes *out to refer to `section`. Returns false if the section is malformed. */
 BASE_MUST bool lsmi_bloom_parse(struct base_slice section, struct lsmi_bloom *out);
-/* Returns false if the token is certainly absent. */
-bool lsmi_bloom_may_contain(const struct lsmi_bloom *bloom, int64_t token);
-/* Prefetches the cache line that lsmi_bloom_may_contain() will read for this token. */
-void lsmi_bloom_prefetch(const struct lsmi_bloom *bloom, int64_t token);
+
+#define LSMI_BLOOM_MIX 0x9e3779b97f4a7c15u /* turns a hash into that of the next probe */
+
+/* Returns the hash of a token, which serves for any filter. The tokens of a node or an SSTable come
+ * from a few ranges of the ring and so have similar high bits, but every bit of the hash varies. */
+static inline uint64_t lsmi_bloom_hash(int64_t token)
+{
+    uint64_t h = (uint64_t)token;
+    h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
+    h = (h ^ h >> 32) * 0xd6e8feb86659fd93u;
+    return h ^ h >> 32;
+}
+/* Returns the 64-byte line that a hash selects. */
+static inline const uint8_t *lsmi_bloom_get_line(const struct lsmi_bloom *bloom, uint64_t hash)
+{
+    return bloom->lines + ((hash & UINT32_MAX) * bloom->line_count >> 32) * LSMI_BLOOM_LINE;
+}
+/* Returns false if the token with this hash is certainly absent. */
+static inline bool lsmi_bloom_test(const struct lsmi_bloom *bloom, uint64_t hash)
+{
+    const uint8_t *line = lsmi_bloom_get_line(bloom, hash);
+    for (uint32_t left = bloom->probes; left; left--) {
+        hash *= LSMI_BLOOM_MIX;
+        if (!(base_get_le64(line + (hash >> 61) * 8) >> (hash >> 55 & 63) & 1))
+            return false;
+    }
+    return true;
+}
+static inline bool lsmi_bloom_may_contain(const struct lsmi_bloom *bloom, int64_t token)
+{
+    return lsmi_bloom_test(bloom, lsmi_bloom_hash(token));
+}
 
 /* Filter builder. It buffers tokens in order to size the filter exactly. When there are too many to
  * buffer, it switches to a filter sized from `hint`. If fp_chance >= 1, there is no filter and the

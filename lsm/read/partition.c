@@ -38,8 +38,8 @@ static bool precedes(const struct model_read *cmd, struct base_slice a, struct b
 }
 
 /* Returns whether the read starts before it reaches the bounds. */
-static bool starts_outside(const struct lsmi_clustering_bounds *bounds,
-                           const struct model_read *cmd)
+static inline bool starts_outside(const struct lsmi_clustering_bounds *bounds,
+                                  const struct model_read *cmd)
 {
     if (!bounds->below.len || !cmd->slices.count)
         return false;
@@ -66,11 +66,10 @@ static inline int add_input(struct lsmi_partition_reader *r, struct model_source
     return BASE_OK;
 }
 
-static inline int open_sstable(struct lsmi_read *s, struct lsm_sstable *sst, struct base_err *err)
+static int add_sstable(struct lsmi_read *s, struct lsm_sstable *sst, struct base_err *err)
 {
     struct lsmi_partition_reader *r = &s->reader;
-    if (!lsmi_sst_may_contain(sst, r->cmd->pkey) ||
-        (BASE_UNLIKELY(s->repair_state != NULL) && lsmi_read_is_repaired(s, sst, r->cmd)))
+    if (BASE_UNLIKELY(s->repair_state != NULL) && lsmi_read_is_repaired(s, sst, r->cmd))
         return BASE_OK;
 
     struct lsmi_sst_source *source = s->sstables[r->sstable_count];
@@ -81,19 +80,33 @@ static inline int open_sstable(struct lsmi_read *s, struct lsm_sstable *sst, str
     return add_input(r, &source->source, err);
 }
 
-/* Inserts an SSTable into the sorted list of those that the read has not reached. */
-static void postpone_sstable(struct lsmi_read *s, struct lsm_sstable *sst)
+static inline int open_sstable(struct lsmi_read *s, struct lsm_sstable *sst, struct base_err *err)
 {
-    const struct model_read *cmd = s->reader.cmd;
-    const struct base_slice bound = get_near_bound(&sst->bounds, cmd);
-    size_t at = s->reader.unopened_count++;
-
-    for (; at && precedes(cmd, get_near_bound(&s->files[at - 1]->bounds, cmd), bound); at--)
-        s->files[at] = s->files[at - 1];
-    s->files[at] = sst;
+    return lsmi_sst_may_contain_hashed(sst, s->reader.cmd->pkey, s->reader.hash)
+               ? add_sstable(s, sst, err)
+               : BASE_OK;
 }
 
-static void set_unopened_from(struct lsmi_read *s)
+/* Lists the SSTables that may have rows for the command, and starts to load their filters. */
+static inline void list_sstables(struct lsmi_read *s)
+{
+    struct lsmi_partition_reader *r = &s->reader;
+    const struct lsmi_version *version = s->version;
+    const int64_t token = model_token_get(r->cmd->pkey.data);
+    const uint64_t hash = r->hash = lsmi_bloom_hash(token);
+    struct lsm_sstable **end = s->files;
+
+    for (size_t i = 0; i < version->run_count; i++) {
+        struct lsm_sstable *sst = lsmi_version_find(version, i, token);
+        if (!sst || (sst->bounds.below.len && !lsmi_bounds_may_match(&sst->bounds, r->cmd->slices)))
+            continue;
+        lsmi_sst_prefetch_filter(sst, hash);
+        *end++ = sst;
+    }
+    r->unopened_count = (size_t)(end - s->files);
+}
+
+static inline void set_unopened_from(struct lsmi_read *s)
 {
     struct lsmi_partition_reader *r = &s->reader;
     r->merge.unopened_from = r->unopened_count
@@ -101,21 +114,26 @@ static void set_unopened_from(struct lsmi_read *s)
                                  : (struct base_slice){0};
 }
 
-/* Opens the SSTables in whose bounds the read starts, and lists the others that it may reach. */
-static int list_sstables(struct lsmi_read *s, struct base_err *err)
+/* Opens the listed SSTables in whose bounds the read starts, and sorts the others. */
+static inline int open_first_sstables(struct lsmi_read *s, struct base_err *err)
 {
-    const struct model_read *cmd = s->reader.cmd;
-    const int64_t token = model_token_get(cmd->pkey.data);
+    struct lsmi_partition_reader *r = &s->reader;
+    const size_t count = r->unopened_count;
+    r->unopened_count = 0;
 
-    for (size_t i = 0; i < s->version->run_count; i++) {
-        struct lsm_sstable *sst = lsmi_version_find(s->version, i, token);
-        if (!sst || (sst->bounds.below.len && !lsmi_bounds_may_match(&sst->bounds, cmd->slices)))
-            continue;
-
-        if (starts_outside(&sst->bounds, cmd))
-            postpone_sstable(s, sst);
-        else
+    for (size_t i = 0; i < count; i++) {
+        struct lsm_sstable *sst = s->files[i];
+        if (!starts_outside(&sst->bounds, r->cmd)) {
             BASE_TRY(open_sstable(s, sst, err));
+            continue;
+        }
+
+        const struct base_slice bound = get_near_bound(&sst->bounds, r->cmd);
+        size_t at = r->unopened_count++;
+        for (; at && precedes(r->cmd, get_near_bound(&s->files[at - 1]->bounds, r->cmd), bound);
+             at--)
+            s->files[at] = s->files[at - 1];
+        s->files[at] = sst;
     }
 
     set_unopened_from(s);
@@ -126,27 +144,22 @@ static int list_sstables(struct lsmi_read *s, struct base_err *err)
 static int open_nearest_sstable(struct model_partition_merge *m, struct base_err *err)
 {
     struct lsmi_read *s = to_read(m);
-    if (!s->reader.unopened_count)
-        return list_sstables(s, err);
+    if (!s->reader.unopened_count) {
+        list_sstables(s);
+        return open_first_sstables(s, err);
+    }
 
     struct lsm_sstable *sst = s->files[--s->reader.unopened_count];
     set_unopened_from(s);
     return open_sstable(s, sst, err);
 }
 
-/* Looks for the partition in the sources that are open already, and in the SSTables. */
+/* Looks for the partition in the sources that are open already, and in the listed SSTables. */
 static inline int find_partition(struct lsmi_read *s, struct base_err *err)
 {
-    struct lsmi_partition_reader *r = &s->reader;
     for (size_t i = 0; i < s->source_count; i++)
-        BASE_TRY(add_input(r, s->sources[i], err));
-
-    if (r->uses_row_cache)
-        return BASE_OK;
-    if (!starts_outside(&s->version->bounds, r->cmd))
-        return list_sstables(s, err);
-    r->merge.unopened_from = get_near_bound(&s->version->bounds, r->cmd);
-    return BASE_OK;
+        BASE_TRY(add_input(&s->reader, s->sources[i], err));
+    return s->reader.unopened_count ? open_first_sstables(s, err) : BASE_OK;
 }
 
 static int read_partition(struct model_source *source, struct model_partition *out,
@@ -189,15 +202,25 @@ void lsmi_partition_reader_init(struct lsmi_partition_reader *r)
 }
 
 int lsmi_partition_reader_open(struct lsmi_read *s, const struct model_read *cmd,
-                               bool uses_row_cache)
+                               const uint64_t (*seq)[LSMI_SHARDS_MAX])
 {
     struct lsmi_partition_reader *r = &s->reader;
-    BASE_ASSERT(cmd->pkey.len && s->file_cap >= s->version->run_count);
+    const struct lsmi_version *version = s->version;
+    BASE_ASSERT(cmd->pkey.len && s->file_cap >= version->run_count);
 
+    s->merge = &r->merge.source;
     r->cmd = cmd;
     r->input_count = r->sstable_count = r->unopened_count = 0;
     r->is_entered = false;
-    r->uses_row_cache = uses_row_cache;
-    return model_partition_merge_reset(&r->merge, s->source_count + s->version->run_count,
-                                       &s->options);
+    BASE_TRY(model_partition_merge_reset(&r->merge, s->source_cap, &s->options));
+
+    /* The memtables are searched while the filters of the SSTables load. */
+    if (BASE_LIKELY(!s->cached_rows) || !lsmi_read_open_row_cache(s, cmd)) {
+        if (starts_outside(&version->bounds, cmd))
+            r->merge.unopened_from = get_near_bound(&version->bounds, cmd);
+        else
+            list_sstables(s);
+    }
+    lsmi_read_open_memtables(s, cmd, seq);
+    return BASE_OK;
 }

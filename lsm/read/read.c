@@ -222,7 +222,7 @@ void lsm_read_release_pins(struct model_source *source)
 
 /* Ensures that `count` source structs of `size` bytes are allocated. New ones are zeroed, and
  * existing ones keep their addresses. Returns false if memory runs out. */
-static bool storage_reserve(void ***items, size_t *cap, size_t count, size_t size)
+static inline bool storage_reserve(void ***items, size_t *cap, size_t count, size_t size)
 {
     if (count <= *cap)
         return true;
@@ -304,30 +304,18 @@ static int open_runs(struct lsmi_read *s, const struct model_read *cmd, struct b
     return BASE_OK;
 }
 
-/* Appends the sources of the memtables that have data for the command. `snapshot_seq` is as for
- * lsmi_read_open_sources(). */
-static inline void open_memtables(struct lsmi_read *s, const struct model_read *cmd,
-                                  const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX])
+void lsmi_read_open_memtables(struct lsmi_read *s, const struct model_read *cmd,
+                              const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX])
 {
     for (size_t i = 0; i < s->version->memtable_count; i++) {
         struct lsmi_memtable *mt = s->version->memtables[i];
-        struct lsmi_mt_source *src = s->memtables[s->source_count];
+        struct lsmi_mt_source *src = s->memtables[i];
         const uint64_t *seq = snapshot_seq                       ? snapshot_seq[i]
                               : s->seq[0] != LSMI_SEQ_PRESENT    ? s->seq
                               : i == 0 && s->tracker.watch.shard ? s->watched_seq
                                                                  : NULL;
         if (lsmi_memtable_size(mt) && lsmi_mt_source_init(src, mt, cmd, seq))
             s->sources[s->source_count++] = &src->source;
-    }
-}
-
-/* Lets the CPU cache misses of the Bloom filters overlap with each other and with the memtables'. */
-static inline void prefetch_filters(const struct lsmi_version *version, struct base_slice pkey)
-{
-    for (size_t i = 0; i < version->run_count; i++) {
-        const struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(pkey.data));
-        if (sst)
-            lsmi_sst_prefetch_filter(sst, pkey);
     }
 }
 
@@ -343,34 +331,21 @@ static int open_range(struct lsmi_read *s, const struct model_read *cmd, struct 
         rc = model_merge_open(s->sources, s->source_count, &s->options, &s->range_merge, err);
 
     s->merge = rc == BASE_OK ? s->range_merge : NULL;
+    s->source_count = rc == BASE_OK ? s->source_count : 0;
     return rc;
 }
 
 int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
-                           const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX],
-                           struct model_source *const *extra, size_t extra_count,
-                           struct base_err *err)
+                           const uint64_t (*snapshot_seq)[LSMI_SHARDS_MAX], struct base_err *err)
 {
     BASE_ASSERT(s->version && !s->merge);
-    s->source_count = 0;
-    if (!reserve_sources(s, extra_count)) {
-        model_sources_close(extra, extra_count);
-        return base_err_no_memory(err, "read");
+    if (!cmd->pkey.len) {
+        lsmi_read_open_memtables(s, cmd, snapshot_seq);
+        return open_range(s, cmd, err);
     }
 
-    if (cmd->pkey.len && !s->version->bounds.below.len)
-        prefetch_filters(s->version, cmd->pkey);
-    open_memtables(s, cmd, snapshot_seq);
-    for (size_t i = 0; i < extra_count; i++)
-        s->sources[s->source_count++] = extra[i];
-    if (!cmd->pkey.len)
-        return open_range(s, cmd, err);
-
-    const bool uses_row_cache = BASE_UNLIKELY(s->cached_rows) && lsmi_read_open_row_cache(s, cmd);
-    s->merge = &s->reader.merge.source;
-    if (BASE_LIKELY(lsmi_partition_reader_open(s, cmd, uses_row_cache) == BASE_OK))
+    if (BASE_LIKELY(lsmi_partition_reader_open(s, cmd, snapshot_seq) == BASE_OK))
         return BASE_OK;
-
     lsmi_read_close_sources(s);
     return base_err_no_memory(err, "read");
 }
@@ -555,7 +530,9 @@ static inline int open_rows(struct lsmi_read *s, struct lsmi_desc *indexed,
     else if (s->is_latest_version && !s->options.keep_tombstones && !cmd->tombstones)
         cmd = skip_dead_ranges(s, s->table, cmd, extra, extra_count);
 
-    return lsmi_read_open_sources(s, cmd, NULL, extra, extra_count, err);
+    for (size_t i = 0; i < extra_count; i++)
+        s->sources[s->source_count++] = extra[i];
+    return lsmi_read_open_sources(s, cmd, NULL, err);
 }
 
 /* Implements lsm_read_at, and with `allow_salvaged` lsm_read_salvaged. `extra` holds sources of a
@@ -593,6 +570,8 @@ static int open_read(struct lsm_read_snapshot *snapshot, struct lsm_table *table
                                          : lsmi_get_gc_before(table, gc_grace_s, cmd->now_s));
         if (BASE_UNLIKELY(s->fence.id != 0))
             rc = clip_at_fence(s, &cmd, allow_salvaged, err);
+        if (BASE_UNLIKELY(rc == BASE_OK && !reserve_sources(s, extra_count)))
+            rc = base_err_no_memory(err, "read");
     } else if (rc == BASE_OK && extra_count) {
         /* A suspended table reads as empty, but it cannot accept the uncommitted writes. */
         rc = lsmi_table_fail_suspended(table, err);

@@ -356,7 +356,7 @@ static int reopen_sources(struct lsmi_index_read *r, struct lsmi_read *s, struct
 {
     lsmi_read_close_sources(s);
     return lsmi_read_open_sources(s, &r->partition_cmd, (const uint64_t(*)[LSMI_SHARDS_MAX])r->seq,
-                                  NULL, 0, err);
+                                  err);
 }
 
 /* Reads the next partition header from the merge. Unless `reads_whole_token` is set, the header is

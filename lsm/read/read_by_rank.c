@@ -119,7 +119,7 @@ static int visit_entry(struct selection *s, struct base_slice term_key,
         cmd.slices = (struct model_slices){&only_row, 1};
 
     BASE_TRY(charge(s, FETCH_COST));
-    BASE_TRY(lsmi_read_open_sources(s->read, &cmd, s->config->seq, NULL, 0, err));
+    BASE_TRY(lsmi_read_open_sources(s->read, &cmd, s->config->seq, err));
     model_rows_open(&rows, &cmd, s->limit->table, s->read->merge);
     int rc = BASE_OK;
     while (rc == BASE_OK && needs_term(s, term_key) &&

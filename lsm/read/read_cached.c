@@ -4,6 +4,7 @@
 #include "lsm/cache/row_source.h"
 #include "lsm/cache/saved_keys.h"
 #include "lsm/read/read_private.h"
+#include "lsm/sstable/block_map.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/prefetch.h"
 #include "lsm/store_private.h"
@@ -194,8 +195,11 @@ static bool sstable_may_wait(struct lsm_sstable *sst, struct base_slice pkey, st
         return true;
     if (!lsmi_sst_may_contain(sst, pkey))
         return false;
-    return !lsmi_sst_descend(&(struct lsmi_sst_target){sst, .key = pkey}, false) ||
-           !lsmi_sst_descend(&(struct lsmi_sst_target){sst, .key = key}, false);
+
+    struct lsmi_block *mapped = lsmi_block_map_find(sst, model_token_get(pkey.data));
+    lsmi_block_unpin(mapped);
+    return !mapped && (!lsmi_sst_descend(&(struct lsmi_sst_target){sst, .key = pkey}, false) ||
+                       !lsmi_sst_descend(&(struct lsmi_sst_target){sst, .key = key}, false));
 }
 
 #define INLINE_ROWS_MAX 20

@@ -142,7 +142,7 @@ static int rank_rows(struct selection *s, const struct model_read *cmd)
 {
     struct model_rows rows;
     struct model_live_row row;
-    BASE_TRY(lsmi_read_open_sources(s->read, cmd, s->config.seq, NULL, 0, s->err));
+    BASE_TRY(lsmi_read_open_sources(s->read, cmd, s->config.seq, s->err));
     model_rows_open(&rows, cmd, s->limit->table, s->read->merge);
     int rc = BASE_OK;
     while (rc == BASE_OK && (rc = model_rows_next(&rows, &row, s->err)) == BASE_OK && row.pkey.len)

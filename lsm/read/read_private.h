@@ -48,7 +48,7 @@ struct lsmi_partition_reader {
     size_t sstable_count;  /* the SSTables that have been opened */
     size_t unopened_count; /* the SSTables in lsmi_read.files, which the read has not reached */
     bool is_entered;       /* the partition's header has been returned */
-    bool uses_row_cache;   /* the row cache stands for all SSTables */
+    uint64_t hash;         /* of its token, for the Bloom filters of the listed SSTables */
 };
 
 struct lsmi_read {
@@ -116,21 +116,22 @@ bool lsmi_read_is_repaired(const struct lsmi_read *s, const struct lsm_sstable *
 
 /* Initializes a zeroed reader. model_partition_merge_fini() frees its memory. */
 void lsmi_partition_reader_init(struct lsmi_partition_reader *r);
-/* Opens s->reader for the partition of `cmd`, over s->sources and the SSTables of s->version. The
- * read must have storage for a source and a file of each run. Closing the reader's source closes
- * s->sources too, and is necessary even after a failure, which is NOMEM. */
+/* Implements lsmi_read_open_sources() for one partition. The caller must close the sources even
+ * after a failure, which is NOMEM. */
 BASE_MUST int lsmi_partition_reader_open(struct lsmi_read *s, const struct model_read *cmd,
-                                         bool uses_row_cache);
+                                         const uint64_t (*seq)[LSMI_SHARDS_MAX]);
+/* Appends the memtables that have data for `cmd` to s->sources. `seq` is as below. */
+void lsmi_read_open_memtables(struct lsmi_read *s, const struct model_read *cmd,
+                              const uint64_t (*seq)[LSMI_SHARDS_MAX]);
 
 /* Closes the sources, if any are open, and clears s->merge. */
 void lsmi_read_close_sources(struct lsmi_read *s);
-/* Opens the sources of the pinned version for `cmd` and sets s->merge, which must be NULL, to their merge with
- * `extra`. Memtables are read as of the sequence numbers `seq` (one entry per memtable, in
- * the version's order), or as of s->seq if it is NULL. On failure all sources are closed. */
+/* Opens the sources of the pinned version for `cmd`, after any that s->sources has already, and
+ * sets s->merge, which must be NULL, to their merge. Memtables are read as of the sequence numbers
+ * `seq` (one entry per memtable, in the version's order), or as of s->seq if it is NULL. On failure
+ * all sources are closed. */
 BASE_MUST int lsmi_read_open_sources(struct lsmi_read *s, const struct model_read *cmd,
-                                     const uint64_t (*seq)[LSMI_SHARDS_MAX],
-                                     struct model_source *const *extra, size_t extra_count,
-                                     struct base_err *err);
+                                     const uint64_t (*seq)[LSMI_SHARDS_MAX], struct base_err *err);
 
 /* An entry that an index has found. */
 struct lsmi_found_entry {

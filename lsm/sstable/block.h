@@ -21,6 +21,7 @@
 #include "model/row/row.h"
 #include "model/type/key.h"
 
+struct lsmi_map_slot;
 struct model_entries;
 
 /* A sorted array of key suffixes that follow a common prefix. */
@@ -46,6 +47,10 @@ struct lsmi_block {
     uint32_t size;         /* bytes of `bytes` in use */
     uint64_t file, offset; /* cache key; `offset` is the frame's position in the file */
     bool cached;           /* in the block cache; guarded by the shard's lock */
+    /* The block has been offered to its SSTable's map (block_map.h), and that map has returned it
+     * since the cache's clock last looked at it. */
+    atomic_bool was_offered, was_found;
+    struct lsmi_map_slot *slot; /* where the map has it, or NULL; guarded like `cached` */
     /* Set by lsmi_block_unpack and lsmi_block_parse_index: */
     bool wide;             /* offsets are u32 */
     uint8_t flags;         /* block flags, as defined in block_layout.h */

@@ -14,13 +14,15 @@
  *  3. The table uses linear probing without tombstones. No slot between a block's home slot and its
  *     actual slot is empty.
  *  4. A slot's use count, at most USE_COUNT_MAX, is decremented each time the clock hand passes.
+ *     A hit in a block map does not raise it, but gives the block one more revolution.
+ *  5. A block has left its map (block_map.h) before it leaves the table.
  *
  * The memory charged by lsmi_cache_charge() is subtracted from the limit, and the remainder is
  * divided among the shards.
  *
  * The key and counter caches are parts of this cache (enum lsmi_cache_part). All blocks compete for
  * the same memory, but a part that has reached its own capacity evicts its own blocks. */
-#include "lsm/sstable/block.h"
+#include "lsm/sstable/block_map.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/prefetch.h"
 
@@ -29,6 +31,7 @@ enum {
     SLOTS_MIN = 64,
     USE_COUNT_MAX = 3,
     GHOSTS = 4096,
+    MAPS_DIVISOR = 64, /* block maps may take this fraction of the cache */
     SHARD_SIZE_MIN = 512 * 1024,
     /* These bits of a slot's `hash` hold the block's part, so that eviction need not read
      * blocks. */
@@ -54,7 +57,7 @@ struct shard {
     struct slot *slots;
     size_t slot_count; /* a power of two; the load factor is at most 5/8 */
     struct shard_part parts[LSMI_PART_COUNT];
-    _Atomic uint64_t search_hits, search_misses; /* lsmi_cache_count_search(); need no lock */
+    _Atomic uint64_t searches[LSMI_SEARCH_KINDS]; /* lsmi_cache_count_search(); need no lock */
     size_t entries, size_bytes;
     size_t hands[ALL_PARTS + 1]; /* next slot that the clock of one part, or of all, examines */
     uint32_t *ghosts; /* GHOSTS hash fingerprints of recently rejected blocks, indexed by hash */
@@ -66,6 +69,7 @@ struct lsmi_cache {
     size_t size_bytes_max;
     _Atomic size_t part_capacities[LSMI_PART_COUNT]; /* bytes; at most size_bytes_max */
     _Atomic int64_t charged;    /* bytes of other memory, from lsmi_cache_charge() */
+    _Atomic size_t map_bytes;   /* the part of `charged` that block maps take */
     _Atomic uint64_t next_file; /* next file number to assign */
     uint64_t charged_max;       /* lsmi_cache_limit_filters() */
     struct lsmi_disk disk;
@@ -160,16 +164,25 @@ static void remove_slot(struct shard *s, size_t at)
     s->size_bytes -= lsmi_block_cost(b);
     part->entries--;
     part->size_bytes -= lsmi_block_cost(b);
+    const bool is_unmapped = lsmi_map_slot_try_clear(b);
+    BASE_ASSERT(is_unmapped); /* invariant 5 */
     b->cached = false;
     lsmi_block_unpin(b);
 }
 
+/* Removes a block from its map and returns true, unless it is pinned or the map has just used it. */
+static bool try_detach(struct lsmi_block *b)
+{
+    return !atomic_exchange_explicit(&b->was_found, false, memory_order_relaxed) &&
+           lsmi_block_is_unshared(b) && lsmi_map_slot_try_clear(b);
+}
+
 /* Evicts unpinned blocks of `part`, which may be ALL_PARTS, until `wanted` more bytes fit into
- * `limit`, or the clock hand has made USE_COUNT_MAX + 1 revolutions. */
+ * `limit`, or the clock hand has made USE_COUNT_MAX + 2 revolutions. */
 static void evict_until_fits(struct shard *s, unsigned part, size_t limit, size_t wanted)
 {
     /* Enough to clear every use count, and then to remove every entry. */
-    size_t moves = s->slot_count * (USE_COUNT_MAX + 1) + s->entries, mask = s->slot_count - 1;
+    size_t moves = s->slot_count * (USE_COUNT_MAX + 2) + s->entries, mask = s->slot_count - 1;
     const size_t *size = part == ALL_PARTS ? &s->size_bytes : &s->parts[part].size_bytes;
     size_t *hand = &s->hands[part];
     while (*size > 0 && *size + wanted > limit && moves-- > 0) {
@@ -177,8 +190,7 @@ static void evict_until_fits(struct shard *s, unsigned part, size_t limit, size_
         const bool is_candidate = slot->tagged && (part == ALL_PARTS || slot_part(slot) == part);
         if (is_candidate && slot->tagged & USE_COUNT_MAX) {
             slot->tagged--;
-        } else if (is_candidate &&
-                   atomic_load_explicit(&slot_block(slot)->refs, memory_order_acquire) == 1) {
+        } else if (is_candidate && try_detach(slot_block(slot))) {
             remove_slot(s, *hand); /* recheck the slot: another entry may have moved into it */
             continue;
         }
@@ -305,11 +317,11 @@ struct lsmi_block *lsmi_cache_peek(struct lsmi_cache *cache, uint64_t file, uint
 }
 
 /* The search is counted in the shard of its data block, which this CPU has just accessed. */
-void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *found, bool is_hit)
+void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *found,
+                             enum lsmi_search kind)
 {
     struct shard *s = shard_of(cache, hash_of(found->file, found->offset));
-    atomic_fetch_add_explicit(is_hit ? &s->search_hits : &s->search_misses, 1,
-                              memory_order_relaxed);
+    atomic_fetch_add_explicit(&s->searches[kind], 1, memory_order_relaxed);
 }
 
 /* Returns one shard's capacity in bytes. Charged memory reduces the total, but not below an eighth
@@ -396,6 +408,35 @@ bool lsmi_cache_reserve_filter(struct lsmi_cache *cache, int64_t bytes)
     return true;
 }
 
+bool lsmi_cache_reserve_map(struct lsmi_cache *cache, size_t size, uint64_t data_bytes)
+{
+    size_t used = atomic_load_explicit(&cache->map_bytes, memory_order_relaxed);
+    do {
+        if (data_bytes > cache->size_bytes_max ||
+            used + size > cache->size_bytes_max / MAPS_DIVISOR)
+            return false;
+    } while (!atomic_compare_exchange_weak(&cache->map_bytes, &used, used + size));
+
+    lsmi_cache_charge(cache, (int64_t)size);
+    return true;
+}
+
+void lsmi_cache_release_map(struct lsmi_cache *cache, size_t size)
+{
+    atomic_fetch_sub(&cache->map_bytes, size);
+    lsmi_cache_charge(cache, -(int64_t)size);
+}
+
+void lsmi_cache_map_block(struct lsmi_cache *cache, struct lsmi_block *b,
+                          struct lsmi_map_slot *slot)
+{
+    struct shard *s = shard_of(cache, hash_of(b->file, b->offset));
+    pthread_mutex_lock(&s->lock);
+    if (b->cached && !b->slot)
+        lsmi_map_slot_fill(slot, b);
+    pthread_mutex_unlock(&s->lock);
+}
+
 void lsmi_cache_evict_file(struct lsmi_cache *cache, uint64_t file)
 {
     for (uint32_t i = 0; i < cache->shard_count; i++) {
@@ -458,9 +499,10 @@ void lsmi_cache_get_part_stats(struct lsmi_cache *cache, enum lsmi_cache_part pa
         struct shard_part own = s->parts[part];
         pthread_mutex_unlock(&s->lock);
         if (part == LSMI_PART_KEY) { /* its requests are searches, which may need several blocks */
-            own.hits = atomic_load_explicit(&s->search_hits, memory_order_relaxed);
-            own.misses = atomic_load_explicit(&s->search_misses, memory_order_relaxed);
+            own.hits = s->searches[LSMI_SEARCH_CACHED] + s->searches[LSMI_SEARCH_MAPPED];
+            own.misses = s->searches[LSMI_SEARCH_READ];
         }
+        own.hits += part == LSMI_PART_DATA ? s->searches[LSMI_SEARCH_MAPPED] : 0;
         stats->entries += own.entries;
         stats->size_bytes += own.size_bytes;
         stats->hits += own.hits;
@@ -477,6 +519,7 @@ void lsmi_cache_get_stats(struct lsmi_cache *cache, struct lsmi_cache_stats *sta
         pthread_mutex_lock(&s->lock);
         stats->size_bytes += s->size_bytes;
         stats->entries += s->entries;
+        stats->hits += s->searches[LSMI_SEARCH_MAPPED];
         for (size_t part = 0; part < LSMI_PART_COUNT; part++) {
             stats->hits += s->parts[part].hits;
             stats->misses += s->parts[part].misses;

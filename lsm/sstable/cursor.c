@@ -1,13 +1,15 @@
 /* Block cursor (lsm/sstable/cursor.h).
  *
  * Invariants:
- *  1. After a successful seek or move, path[0..levels-1] leads from the root to `data`.
+ *  1. After a successful seek or move, path[0..levels-1] leads from the root to `data`, unless the
+ *     block map has supplied that block.
  *  2. Index and data blocks are pinned while they are on the path. The root is owned by the
  *     SSTable, to which the cursor holds a reference.
  *  3. `window` holds the file's bytes [window_at, window_at + window_len). They are verified each
  *     time a block is decoded from them.
  *  4. An outline never enters the block cache, where a read that needs all values could find it. */
 #include "lsm/sstable/cursor.h"
+#include "lsm/sstable/block_map.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/outline.h"
 #include "lsm/sstable/prefetch.h"
@@ -54,7 +56,7 @@ void lsmi_cursor_attach(struct lsmi_sst_cursor *c, struct lsm_sstable *sst, bool
     c->cmd = NULL;
     c->scan = scan;
     c->read_ahead_max = WINDOW_MAX;
-    c->spares_cache = false;
+    c->spares_cache = c->is_mapped = false;
     c->needed_columns = UINT64_MAX;
     c->run = 0;
     c->window_len = 0;
@@ -388,7 +390,42 @@ int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_slice target, struct
         BASE_TRY(level > 1 ? fetch_index(c, level, err) : fetch_data(c, 1, err));
     }
     if (!c->scan && lsmi_sst_get_cache(c->sst, 1))
-        lsmi_cache_count_search(c->sst->cache, c->data, !c->has_read_index);
+        lsmi_cache_count_search(c->sst->cache, c->data,
+                                c->has_read_index ? LSMI_SEARCH_READ : LSMI_SEARCH_CACHED);
+    return BASE_OK;
+}
+
+/* Offers the current data block to the SSTable's map, once while it is in memory. */
+static void offer_to_map(struct lsmi_sst_cursor *c)
+{
+    struct lsmi_block *b = c->data;
+    if (atomic_load_explicit(&b->was_offered, memory_order_relaxed) || lsmi_block_is_unshared(b) ||
+        lsmi_sst_get_cache_part(c->sst, 0) != LSMI_PART_DATA)
+        return;
+
+    const struct model_key_range keys = lsmi_cursor_get_key_range(c, 1);
+    atomic_store_explicit(&b->was_offered, true, memory_order_relaxed);
+    lsmi_block_map_offer(c->sst, b, model_key_bound_get_token(&keys.first),
+                         model_key_bound_get_token(&keys.last));
+}
+
+int lsmi_cursor_seek_partition(struct lsmi_sst_cursor *c, struct base_slice pkey,
+                               struct base_slice ckey, bool past, struct base_err *err)
+{
+    BASE_ASSERT(!c->data);
+    const bool uses_map = !c->scan && lsmi_sst_get_cache(c->sst, 1);
+    c->data = uses_map ? lsmi_block_map_find(c->sst, model_token_get(pkey.data)) : NULL;
+    c->is_mapped = c->data != NULL;
+    if (c->is_mapped) {
+        lsmi_cache_count_search(c->sst->cache, c->data, LSMI_SEARCH_MAPPED);
+        return BASE_OK;
+    }
+
+    if (lsmi_cursor_set_target(c, pkey, ckey, past) != BASE_OK)
+        return base_err_no_memory(err, c->sst->path);
+    BASE_TRY(lsmi_cursor_seek(c, base_buf_view(&c->target), err));
+    if (uses_map)
+        offer_to_map(c);
     return BASE_OK;
 }
 

@@ -28,6 +28,7 @@ struct lsmi_sst_cursor {
     bool scan;           /* bypass the cache for data blocks; read ahead from the start */
     bool spares_cache;   /* stop caching data blocks once many consecutive ones have been read */
     uint32_t run;        /* consecutive data blocks read since the last seek */
+    bool is_mapped;      /* `data` is from the block map, and there is no path to it */
     bool has_read_index; /* an index block was read from the file since the last seek began */
 
     /* The set of columns whose large values are needed (outline.h); initially all. Where an outline
@@ -89,6 +90,11 @@ BASE_MUST int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slic
  * empty. */
 BASE_MUST int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_slice target,
                                struct base_err *err);
+/* Makes the first move of a cursor that reads only the partition `pkey`. It seeks to the target
+ * that lsmi_cursor_set_target() describes, unless the block map (block_map.h) has the only block
+ * that can hold the partition. It then sets `is_mapped`, and the cursor must not move again. */
+BASE_MUST int lsmi_cursor_seek_partition(struct lsmi_sst_cursor *c, struct base_slice pkey,
+                                         struct base_slice ckey, bool past, struct base_err *err);
 /* Moves to the next (+1) or previous (-1) data block. If there is none, sets *moved to false and
  * leaves the cursor in place. */
 BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved,

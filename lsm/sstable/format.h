@@ -15,6 +15,7 @@
 
 struct base_file;
 struct lsmi_block;
+struct lsmi_map_slot;
 
 /* Frames: format.c. */
 
@@ -179,18 +180,28 @@ enum lsmi_admission { LSMI_ADMIT_SECOND_OFFER, LSMI_ADMIT_IF_FREE, LSMI_ADMIT_FI
 /* Offers a parsed block to the cache; the caller keeps its pin. */
 void lsmi_cache_offer(struct lsmi_cache *cache, enum lsmi_cache_part part, struct lsmi_block *b,
                       enum lsmi_admission admission);
-/* Counts a request of the key cache: a search of an index that led to the data block `found`. It is
- * a hit if no index block had to be read from the file. */
-void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *found, bool is_hit);
+/* How a search has found its data block. It is a hit of the key cache unless it had to read an
+ * index block from the file. A search through the block map is a hit of the data blocks too. */
+enum lsmi_search { LSMI_SEARCH_READ, LSMI_SEARCH_CACHED, LSMI_SEARCH_MAPPED, LSMI_SEARCH_KINDS };
+/* Counts a request of the key cache: a search that led to the data block `found`. */
+void lsmi_cache_count_search(struct lsmi_cache *cache, const struct lsmi_block *found,
+                             enum lsmi_search kind);
 /* Charges other memory (filters, index roots) to the cache's limit. A negative value releases
  * it. */
 void lsmi_cache_charge(struct lsmi_cache *cache, int64_t bytes);
 /* Charges a filter that is about to be loaded, and evicts blocks to make room for it. Returns
  * false, and charges nothing, if it would exceed lsmi_cache_limit_filters(). */
 bool lsmi_cache_reserve_filter(struct lsmi_cache *cache, int64_t bytes);
-/* Evicts all blocks of a file. */
+/* Charges the `size` bytes of a block map for a file with `data_bytes` of uncompressed data.
+ * Returns false, and charges nothing, if the cache could not hold the file or has too many maps. */
+bool lsmi_cache_reserve_map(struct lsmi_cache *cache, size_t size, uint64_t data_bytes);
+void lsmi_cache_release_map(struct lsmi_cache *cache, size_t size);
+/* Stores a block of LSMI_PART_DATA in a slot of its file's map, if the block is cached. */
+void lsmi_cache_map_block(struct lsmi_cache *cache, struct lsmi_block *b,
+                          struct lsmi_map_slot *slot);
+/* Evicts all blocks of a file, which no thread may be reading. */
 void lsmi_cache_evict_file(struct lsmi_cache *cache, uint64_t file);
-/* Evicts all blocks of a part. */
+/* Evicts all blocks of the key cache or the counter cache. */
 void lsmi_cache_evict_part(struct lsmi_cache *cache, enum lsmi_cache_part part);
 /* Limits a part to `bytes`, or to the size of the whole cache if that is less, and evicts the
  * unpinned blocks that no longer fit. Initially a part may use the whole cache. */
@@ -254,9 +265,10 @@ struct lsm_sstable {
     struct base_slice top_partitions;               /* likewise */
     uint8_t *metadata_bytes;
     struct lsmi_clustering_bounds bounds;
-    struct lsmi_block *root;              /* root block of the index; always in memory */
-    _Atomic(struct lsmi_filter *) filter; /* NULL until loaded */
-    _Atomic(struct lsmi_hidden *) hidden; /* hidden.h; usually NULL */
+    struct lsmi_block *root;                    /* root block of the index; always in memory */
+    _Atomic(struct lsmi_filter *) filter;       /* NULL until loaded */
+    _Atomic(struct lsmi_block_map *) block_map; /* block_map.h; NULL until it is needed */
+    _Atomic(struct lsmi_hidden *) hidden;       /* hidden.h; usually NULL */
     /* A false positive is a single-partition read that did not find its partition. */
     _Atomic uint64_t bloom_checks, bloom_false_positives;
     pthread_mutex_t components_lock;
@@ -266,6 +278,31 @@ struct lsm_sstable {
     void (*components_free)(struct lsm_sstable *sst, bool removed);
     size_t component_count;
 };
+
+/* Does the work of lsmi_sst_may_contain() for a partition within the file's tokens, where `hash` is
+ * the lsmi_bloom_hash() of its token. */
+static inline bool lsmi_sst_may_contain_hashed(struct lsm_sstable *sst, struct base_slice pkey,
+                                               uint64_t hash)
+{
+    const struct lsmi_filter *filter = atomic_load_explicit(&sst->filter, memory_order_acquire);
+    if (BASE_UNLIKELY(!filter || !filter->bytes || sst->info.filter_has_keys))
+        return lsmi_sst_may_contain(sst, pkey);
+
+    atomic_fetch_add_explicit(&sst->bloom_checks, 1, memory_order_relaxed);
+    return lsmi_bloom_test(&filter->bloom, hash);
+}
+/* Prefetches what that function will read, so that the CPU cache misses of several SSTables
+ * overlap. */
+static inline void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, uint64_t hash)
+{
+    const struct lsmi_filter *filter = atomic_load_explicit(&sst->filter, memory_order_acquire);
+    if (!filter || !filter->bytes)
+        return;
+
+    const uint8_t *line = lsmi_bloom_get_line(&filter->bloom, hash);
+    __builtin_prefetch(line);
+    __builtin_prefetch(line + LSMI_BLOOM_LINE - 1); /* lines are not aligned in memory */
+}
 
 /* Returns the part of the block cache for the SSTable's blocks of this level. */
 static inline enum lsmi_cache_part lsmi_sst_get_cache_part(const struct lsm_sstable *sst,

@@ -16,6 +16,7 @@
 #include "lsm/lsm.h"
 #include "lsm/sstable/block.h"
 #include "lsm/sstable/block_layout.h"
+#include "lsm/sstable/block_map.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/hidden.h"
 
@@ -245,6 +246,7 @@ static void free_sst(struct lsm_sstable *sst)
     struct lsmi_filter *filter = atomic_load(&sst->filter);
     if (sst->cache) {
         lsmi_cache_evict_file(sst->cache, sst->file_no);
+        lsmi_block_map_free(sst);
         if (sst->root)
             lsmi_cache_charge(sst->cache, -(int64_t)lsmi_block_cost(sst->root));
         if (filter && filter->bytes)
@@ -495,14 +497,6 @@ static const struct lsmi_filter *get_or_load_filter(struct lsm_sstable *sst)
         return filter;
     lsmi_filter_free(filter);
     return expected;
-}
-
-void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice pkey)
-{
-    const struct lsmi_filter *filter = atomic_load_explicit(&sst->filter, memory_order_acquire);
-    const int64_t token = model_token_get(pkey.data);
-    if (token >= sst->info.token_min && token <= sst->info.token_max && filter && filter->bytes)
-        lsmi_bloom_prefetch(&filter->bloom, token);
 }
 
 bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey)

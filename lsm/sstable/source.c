@@ -57,7 +57,12 @@ static inline int explain(const struct lsmi_sst_cursor *c, int rc, struct base_e
 static int fail_corrupt(const struct lsmi_sst_cursor *c, const char *what, struct base_err *err)
 {
     int rc = lsmi_sst_fail_corrupt(c->sst, "data block", c->data->offset, what, err);
-    return lsmi_cursor_report_corruption(c, 1, rc, err);
+    if (!c->is_mapped)
+        return lsmi_cursor_report_corruption(c, 1, rc, err);
+
+    const int64_t token = model_token_get(c->pkey.data);
+    lsmi_sst_report_corruption(c->sst, token, token, err);
+    return rc;
 }
 
 /* Positioning within a partition. */
@@ -437,10 +442,13 @@ static inline int open_partition(struct lsmi_sst_cursor *c, uint32_t part,
     c->phase = c->cmd->slices.count ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
     c->slice = c->cmd->reversed && c->cmd->slices.count ? c->cmd->slices.count - 1 : 0;
 
+    const bool is_whole = !c->head.continued && !continues_in_next_block(c);
+    if (BASE_UNLIKELY(c->is_mapped && !is_whole))
+        return fail_corrupt(c, "a partition continues beyond its range in the index", err);
+
     /* An unbounded slice of a partition that has only this block needs no search. */
     const struct model_range *slice = c->cmd->slices.ranges;
-    if (c->cmd->slices.count && !slice->lo.len && !slice->hi.len && !c->head.continued &&
-        !continues_in_next_block(c)) {
+    if (is_whole && c->cmd->slices.count && !slice->lo.len && !slice->hi.len) {
         c->row = c->cmd->reversed ? c->head.row_end : c->head.row_begin;
         c->stop = c->cmd->reversed ? c->head.row_begin : c->head.row_end;
         c->phase = LSMI_SLICE_ROWS;
@@ -469,12 +477,8 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
         near =
             cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
 
-    struct base_slice target = c->pkey = cmd->pkey;
-    if (near.len || cmd->reversed) {
-        BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, !near.len), err));
-        target = base_buf_view(&c->target);
-    }
-    BASE_TRY(lsmi_cursor_seek(c, target, err));
+    c->pkey = cmd->pkey;
+    BASE_TRY(lsmi_cursor_seek_partition(c, cmd->pkey, near, cmd->reversed && !near.len, err));
 
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->data, cmd->pkey, &equal);

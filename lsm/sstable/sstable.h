@@ -165,9 +165,6 @@ BASE_MUST int lsmi_sst_estimate_rows(struct lsm_sstable *sst, struct model_range
 /* Checks the token bounds and the Bloom filter. Returns false if the partition is certainly absent.
  * A filter that cannot be loaded excludes nothing. Filter checks are counted. */
 bool lsmi_sst_may_contain(struct lsm_sstable *sst, struct base_slice pkey);
-/* Prefetches the filter line that lsmi_sst_may_contain() will read, so that the CPU cache misses of
- * several SSTables overlap. */
-void lsmi_sst_prefetch_filter(const struct lsm_sstable *sst, struct base_slice pkey);
 
 /* A source (partition iterator) over one SSTable. The caller provides the storage, so that a read
  * need not allocate its sources. It holds a reference to the SSTable and pins its current blocks.
