@@ -61,16 +61,21 @@ libvtab_la_SOURCES = \
 	vtab/plan/terms.c \
 	vtab/plan/terms.h \
 	vtab/read/column.c \
+	vtab/read/command.c \
 	vtab/read/cursor.c \
 	vtab/read/cursor.h \
 	vtab/read/filter.c \
 	vtab/read/forecast.c \
+	vtab/read/list.c \
 	vtab/read/lookups.c \
 	vtab/read/lookups.h \
 	vtab/read/noted.c \
+	vtab/read/part.c \
+	vtab/read/partition.c \
 	vtab/read/read.h \
 	vtab/read/request.c \
 	vtab/read/row.c \
+	vtab/read/scan.c \
 	vtab/schema/alter.c \
 	vtab/schema/alter.h \
 	vtab/schema/binding.c \

@@ -1,109 +1,232 @@
-/* The state of a cursor, which cursor.c advances and column.c reads. Only this directory and
- * vtab/search/ include this header. */
+/* The state that all strategies of a cursor share. Only this directory and vtab/search/ include
+ * this header.
+ *
+ * A part is what one read command covers: a partition, a row, the whole table, or one value of an
+ * IN on a column whose index serves only equalities. */
 #ifndef VTAB_READ_CURSOR_H
 #define VTAB_READ_CURSOR_H
 
 #include "vtab/read/read.h"
 #include "vtab/sqlite/statement.h"
 
-/* The read of one part: a partition, a row or the whole table. Its memory is reused for later
- * parts. */
+/* The read of one part. Its memory is reused for later parts. */
 struct part_read {
     struct node_read *read;
+    struct part_read *next; /* the open part that follows, or NULL */
     /* The remembered result that supplies the rows while `read` is NULL, and otherwise receives
      * them, and its current row. Both may be NULL (lookups.c). */
     struct vtabi_result *result;
     struct vtabi_saved_row *last;
     struct model_read cmd;
     struct model_range row_range; /* KEY plan: the range that selects the row */
-    struct model_filter equality; /* SCAN plan: selects one value of cursor.indexed_list */
+    struct model_filter equality; /* SCAN plan: selects one value of run.indexed_list */
     bool is_unread;               /* nothing has been fetched from it yet */
     size_t passed_count; /* of the slices that vtabi_cursor_note_absences() has dealt with */
 };
 
-struct cursor {
-    sqlite3_vtab_cursor base;       /* must be first */
-    struct cursor *next_open;       /* in host->cursors */
-    struct vtabi_binding *binding;  /* NULL before the first xFilter */
-    struct vtabi_link *link;        /* counts this cursor in its cursor_count */
-    struct node_snapshot_hold hold; /* on the session of `link`, if that is set */
-    /* A ring buffer with `open_count` open reads, starting at `first_open`. Its capacity is 0 or a
-     * power of two. */
-    struct part_read *reads;
-    unsigned read_capacity, first_open, open_count;
-    struct model_read cmd; /* the read command that all parts share */
-    /* By declared column: the number of the last row for which SQLite fetched it.
-     * result_row_image() uses this. */
-    uint64_t *fetched_row_numbers;
-    struct vtabi_plan plan;
-    struct vtabi_request request;
-    size_t next_part; /* index of the next part whose read is to be opened */
-    struct vtabi_filter *filters;
-    size_t first_filter;                /* index of their first operand in xFilter's arguments */
-    struct model_filter *index_filters; /* storage for cmd.filters: those that an index serves */
-    const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
-    struct vtabi_row row;
+/* A way to produce the rows of a plan. cursor.c has the table of them. A reader takes the rows from
+ * the node. The other strategies sort those of a reader, and have only the first two functions. */
+struct vtabi_strategy {
+    /* Sets c->row to the next row or batch before filtering. Its pkey is empty at the end. */
+    int (*fetch)(struct cursor *c, struct base_err *err);
+    /* Closes the reads. The next row of a reader is then the first of a new read of c->cmd. */
+    void (*stop)(struct cursor *c);
+    /* Closes the reads, so that the next row is the first of a new read of the current part. */
+    void (*repeat_part)(struct cursor *c);
+    /* Sets part->cmd to the command of the part at *position, which begins at 0, and advances
+     * *position. Returns false if no part is left. */
+    bool (*next_command)(struct cursor *c, size_t *position, struct part_read *part);
+};
+
+/* What identifies the plan for which a cursor is prepared. SQLite can give the address of a freed
+ * idxStr to another plan only by calling xBestIndex, which changes host->plan_count. */
+struct vtabi_preparation {
+    const char *idx_str; /* is only compared, because it may have been freed */
+    uint64_t plan_count;
+    bool is_valid; /* the plan has been checked against the binding, and `cmd` fits both */
+};
+
+/* The state of one xFilter call. */
+struct vtabi_run {
+    uint64_t expected_rows;    /* rows SQLite will probably still fetch; UINT64_MAX for all */
+    uint64_t visited_rows;     /* rows that the current read has yielded, before filtering */
+    uint64_t visited_rows_max; /* the scan fails beyond this; UINT64_MAX if there is no bound */
+    int64_t now_s;             /* 0 until the clock is first read */
     int consistency;
-    sqlite3_value *consistency_value; /* the level that the query specified, for xColumn */
-    uint64_t expected_rows;     /* rows SQLite will probably still fetch; UINT64_MAX for all */
-    uint64_t visited_rows;      /* rows that the current read has yielded, before filtering */
-    uint64_t visited_rows_max;  /* the scan fails beyond this; UINT64_MAX if there is no bound */
+    sqlite3_value *consistency_value;        /* the level that the query specified, for xColumn */
+    const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
     struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
-    struct base_buf image;      /* a scratch buffer, as for result_row_image() */
-    int64_t now_s;              /* 0 until the clock is first read */
+    bool has_snapshot;          /* see NODE_PROTECT_SNAPSHOT */
+    bool notes_values;          /* see NODE_PROTECT_VALUES */
+    bool is_remote;             /* another process serves the reads */
+    bool accepts_batches;       /* batches provide all that the statement reads */
+    bool uses_lookups;          /* see vtabi_lookups_begin() */
+    bool stops_at_minimum;      /* the first value that is not NULL decides the statement */
     bool eof;
-    bool has_snapshot;     /* see NODE_PROTECT_SNAPSHOT; as of xFilter */
-    bool has_single_rows;  /* each part is one row of a standalone store, so it ends after that */
-    bool notes_values;     /* see NODE_PROTECT_VALUES */
-    bool accepts_batches;  /* batches provide all that the statement reads */
-    uint64_t opened_at;    /* host->filter_count at xOpen */
-    uint64_t filter_calls; /* xFilter calls since the cursor was opened */
-    /* Since the cursor was opened, a read has yielded a row, or one has been empty. */
-    bool has_hit, has_miss;
-    bool is_miss_unconfirmed;    /* confirm_misses() has not run since the last empty read */
-    struct node_trail *trail;    /* see node_read_open_with_trail(); may be NULL */
-    struct vtabi_ranked *ranked; /* sorts the rows if the plan has orders, and is otherwise NULL */
-    struct vtabi_search *search; /* yields the rows if the plan has a MATCH, or NULL */
-    struct vtabi_lookups *lookups; /* see lookups.h; NULL before the second xFilter */
-    bool uses_lookups;             /* in the current scan */
-    /* When `ranked` last finished a read, and confirm_misses() last ran (node_get_read_clock()). */
+};
+
+/* The state of a statement's execution, from xOpen to xClose. */
+struct vtabi_execution {
+    uint64_t opened_at; /* host->filter_count at xOpen */
+    uint64_t filter_calls;
+    struct node_snapshot_hold hold; /* on the session of the cursor's link, if that is set */
+    struct node_trail *trail;       /* see node_read_open_with_trail(); may be NULL */
+    bool has_hit, has_miss;         /* a read has yielded a row, or one has been empty */
+    bool is_miss_unconfirmed;       /* no miss has been confirmed since the last empty read */
+    /* When a ranking last finished a read, and misses were confirmed (node_get_read_clock()). */
     uint64_t ranked_at, confirmed_at;
-    /* For the slow-query log: the reads since the cursor was opened, and the first plan. */
+    /* For the slow-query log: the reads, and the description and ID of the first plan. */
     struct vtabi_usage usage;
+    uint64_t outline_id;
     char outline[160];
 };
 
-static inline struct vtabi_table *get_table(const struct cursor *c)
+/* The state of the strategies that read one part (partition.c). */
+struct vtabi_single {
+    struct part_read part;
+    size_t position;          /* for next_command() */
+    struct node_read *pinned; /* the previous lookup's read, which is still open, or NULL */
+};
+
+/* How xColumn produces a column of a row that is in no batch (column.c). */
+struct vtabi_output {
+    int (*decode)(struct cursor *c, sqlite3_context *context, int column);
+    uint64_t fetched_row_number; /* of the last row for which a write statement has fetched it */
+};
+
+struct cursor {
+    struct vtabi_table *table;
+    struct cursor *next_open;      /* in host->cursors */
+    struct vtabi_binding *binding; /* NULL before the first xFilter */
+    struct vtabi_link *link;       /* counts this cursor in its cursor_count */
+    struct vtabi_output *outputs;  /* by declared index; NULL if `binding` is */
+    /* Both are NULL outside a run. They are equal unless the rows are sorted. */
+    const struct vtabi_strategy *strategy, *reader;
+    struct part_read *part; /* the first open part, or NULL */
+    struct vtabi_run run;
+    struct vtabi_row row;
+    struct vtabi_preparation prepared;
+    struct vtabi_plan plan;
+    struct model_read cmd; /* the read command that all parts share */
+    struct vtabi_request request;
+    struct vtabi_filters *filters; /* NULL until a plan has some */
+    struct vtabi_execution execution;
+
+    /* The private states of the strategies. Each pointer is NULL until it is needed. */
+    struct vtabi_single single;
+    struct vtabi_list *list;
+    struct vtabi_ranked *ranked;
+    struct vtabi_search *search;
+    struct vtabi_lookups *lookups;
+};
+
+/* SQLite's reference to a cursor. xClose may pass the cursor on to another handle. */
+struct vtabi_handle {
+    sqlite3_vtab_cursor base; /* must be first */
+    struct cursor *cursor;
+};
+
+static inline struct cursor *get_cursor(sqlite3_vtab_cursor *handle)
 {
-    return (struct vtabi_table *)c->base.pVtab;
+    return ((struct vtabi_handle *)handle)->cursor;
 }
 
 static inline struct vtabi_plan_history *get_history(const struct cursor *c)
 {
-    return vtabi_plan_get_history(get_table(c)->host, &c->plan);
+    return vtabi_plan_get_history(c->table->host, &c->plan);
 }
 
-/* Returns the entry of the ring buffer that is `offset` places after the first open read. */
-static inline struct part_read *get_part(const struct cursor *c, unsigned offset)
+/* Returns true if the plan names whole primary keys. */
+static inline bool vtabi_cursor_looks_up_rows(const struct cursor *c)
 {
-    return &c->reads[(c->first_open + offset) & (c->read_capacity - 1)];
+    return c->plan.kind == VTABI_PLAN_PARTITION &&
+           c->plan.prefix_count == c->binding->table->clustering_count;
 }
 
-/* Ends the current scan, and prepares one of the same plan for these arguments without reading.
+/* Returns true for a remote read without a LIMIT that is ordered, as for max(), or repeated, as for
+ * EXISTS. It fetches a whole page, unless the statement has so far needed only the first row. */
+static inline bool vtabi_cursor_may_expect_one_row(const struct cursor *c)
+{
+    return c->run.is_remote && !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
+           (c->plan.ordered || c->execution.filter_calls > 1) &&
+           !get_history(c)->has_read_past_first_row;
+}
+
+/* Sets part->cmd to the command that all parts share, with the present row limit. With filters
+ * there is none, because they may reject rows. A ranked read sets its own. */
+static inline void vtabi_part_init_command(struct cursor *c, struct part_read *part)
+{
+    if (!c->ranked)
+        c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->run.expected_rows;
+    part->cmd = c->cmd;
+}
+
+/* cursor.c */
+
+/* Ends the current run, and prepares one of the same plan for these arguments without reading.
  * Returns the errors of xFilter for invalid arguments. */
 BASE_MUST int vtabi_cursor_prepare(struct cursor *c, int argc, sqlite3_value **argv,
                                    struct base_err *err);
-/* Sets part->cmd to the read command for the next part. Returns false if there is none. */
-bool vtabi_cursor_next_command(struct cursor *c, struct part_read *part);
+
+/* command.c: the read command that all parts share. */
+
+/* Sets what depends only on the plan and the binding. */
+void vtabi_command_prepare(struct cursor *c);
+/* Sets the rest, and the run's limit, consistency level, request and filters, from xFilter's
+ * arguments. No part may be open. Returns INVALID for an unsuitable argument, LIMIT or NOMEM. */
+BASE_MUST int vtabi_command_bind(struct cursor *c, int argc, sqlite3_value **argv,
+                                 struct base_err *err);
+
+/* part.c: the read of one part. Its functions fail as the session's reads do. */
+
 /* Opens a read like node_read_open(), for vtabi_link_release_read(). *read is NULL on failure. */
 BASE_MUST int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd,
                                      struct node_read **read, struct base_err *err);
-/* Reads the next row before filtering, moving to the next part as needed. live->pkey is empty at
- * the end. */
-BASE_MUST int vtabi_cursor_read_row(struct cursor *c, struct model_live_row *live,
-                                    struct base_err *err);
-/* Closes the cursor's reads, so that the next row is the first of a new read of c->cmd. */
-void vtabi_cursor_rewind(struct cursor *c);
+/* Opens the read of part->cmd. It takes over `pinned`, a read of the same plan for which
+ * node_read_is_pinned() is true, or NULL. After a failure the part is not open. */
+BASE_MUST int vtabi_part_open(struct cursor *c, struct part_read *part, struct node_read *pinned,
+                              struct base_err *err);
+/* Calls `open`, which opens parts, and repeats a transactional lookup if that is harmless.
+ * `is_first` says that no part of the run has been opened yet. */
+BASE_MUST int vtabi_parts_look_up(struct cursor *c, bool is_first,
+                                  int (*open)(struct cursor *c, struct base_err *err),
+                                  struct base_err *err);
+/* Sets c->row to the next row or batch of c->part. It also returns STALE or CONFLICT if the result
+ * does not fit the statement's earlier reads. */
+BASE_MUST int vtabi_part_fetch(struct cursor *c, struct base_err *err);
+/* Ends c->part, and makes the next open part the first. Returns its read, which may be NULL, for
+ * the caller to release. */
+struct node_read *vtabi_part_end(struct cursor *c);
+/* Sets c->row to the end of the rows. Returns STALE if an empty part was due to a TRUNCATE. */
+BASE_MUST int vtabi_parts_finish(struct cursor *c, struct base_err *err);
+
+/* partition.c, scan.c, list.c: the functions of struct vtabi_strategy for the readers. */
+
+BASE_MUST int vtabi_single_fetch(struct cursor *c, struct base_err *err);
+BASE_MUST int vtabi_single_fetch_row(struct cursor *c, struct base_err *err);
+void vtabi_single_stop(struct cursor *c);
+/* Releases the read that a run has left for the next one of its plan, if there is one. */
+void vtabi_single_unpin(struct cursor *c);
+bool vtabi_partition_next_command(struct cursor *c, size_t *position, struct part_read *part);
+
+/* Sets the number of rows that a plan with `needs_filtering` may visit, or returns INVALID if it
+ * may not run. */
+BASE_MUST int vtabi_scan_check_permitted(struct cursor *c, struct base_err *err);
+bool vtabi_scan_next_command(struct cursor *c, size_t *position, struct part_read *part);
+
+BASE_MUST int vtabi_list_fetch(struct cursor *c, struct base_err *err);
+void vtabi_list_stop(struct cursor *c);
+void vtabi_list_repeat_part(struct cursor *c);
+bool vtabi_list_next_command(struct cursor *c, size_t *position, struct part_read *part);
+void vtabi_list_free(struct vtabi_list *list); /* accepts NULL; no part may be open */
+
+/* column.c */
+
+/* Returns the outputs for the table's present binding, for sqlite3_free(), or NULL if memory is
+ * exhausted. */
+struct vtabi_output *vtabi_outputs_new(const struct vtabi_table *table);
+
+/* noted.c */
 
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */
@@ -112,7 +235,5 @@ BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_
  * An INSERT of such a row is then checked like an UPDATE. Returns the same errors. */
 BASE_MUST int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
                                          const struct model_live_row *live, struct base_err *err);
-/* Returns true if the plan names whole primary keys. */
-bool vtabi_cursor_looks_up_rows(const struct cursor *c);
 
 #endif

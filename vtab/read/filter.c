@@ -34,11 +34,11 @@ static int set_in_operands(const struct vtabi_table *table, struct vtabi_filter 
     /* The buffer may move as it grows, so only the lengths are recorded at first. The array always
      * has room for the two zeros. */
     sqlite3_value *value;
-    size_t cap = 0, count = 0;
+    size_t count = 0;
     int rc = sqlite3_vtab_in_first(list, &value);
     for (;; rc = sqlite3_vtab_in_next(list, &value)) {
         if ((rc != SQLITE_OK && rc != SQLITE_DONE) ||
-            base_array_reserve((void **)&filter->operands, &cap, count + 2,
+            base_array_reserve((void **)&filter->operands, &filter->operand_cap, count + 2,
                                sizeof *filter->operands) != BASE_OK)
             return base_err_no_memory(err, NULL);
         if (rc == SQLITE_DONE || !value)
@@ -111,8 +111,8 @@ static int set_single_operand(const struct vtabi_table *table, struct vtabi_filt
     else
         adjust_filter(filter, operand);
 
-    filter->operands = malloc(sizeof filter->operands[0]);
-    if (!filter->operands)
+    if (base_array_reserve((void **)&filter->operands, &filter->operand_cap, 1,
+                           sizeof *filter->operands) != BASE_OK)
         return base_err_no_memory(err, NULL);
     filter->operands[0] = base_buf_view(&filter->values);
     filter->operand_count = 1;
@@ -165,37 +165,47 @@ static int bind_filter(const struct vtabi_table *table, const struct vtabi_bindi
     return BASE_OK;
 }
 
+static struct vtabi_filters *new_filters(void)
+{
+    struct vtabi_filters *filters = calloc(1, sizeof *filters);
+    for (size_t i = 0; filters && i < BASE_COUNT(filters->all); i++) {
+        base_buf_init(&filters->all[i].values, VTABI_BUF_MAX);
+        base_buf_init(&filters->all[i].list, PUSHED_LIST_BYTES_MAX);
+    }
+    return filters;
+}
+
 int vtabi_filters_build(const struct vtabi_table *table, const struct vtabi_binding *binding,
                         const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
-                        struct vtabi_filter **filters, struct base_err *err)
+                        struct vtabi_filters **filters, struct base_err *err)
 {
-    const size_t count = plan->filter_count;
     const bool needs_index = plan->kind == VTABI_PLAN_SCAN && !vtabi_may_scan(table, plan);
-    *filters = sqlite3_malloc64((count + 1) * sizeof **filters);
-    if (!*filters)
+    if (!*filters && !(*filters = new_filters()))
         return base_err_no_memory(err, NULL);
-    memset(*filters, 0, (count + 1) * sizeof **filters);
+    (*filters)->first_argument = first;
 
-    for (size_t i = 0; i < count; i++) {
-        struct vtabi_filter *filter = &(*filters)[i];
-        base_buf_init(&filter->values, VTABI_BUF_MAX);
-        base_buf_init(&filter->list, PUSHED_LIST_BYTES_MAX);
+    for (size_t i = 0; i < plan->filter_count; i++) {
+        struct vtabi_filter *filter = &(*filters)->all[i];
+        base_buf_reset(&filter->values);
+        base_buf_reset(&filter->list);
         filter->column = plan->filters[i].column;
         filter->op = plan->filters[i].op;
+        filter->ignored = filter->is_applied = false;
+        filter->operand_count = 0;
         BASE_TRY(bind_filter(table, binding, filter, argv[first + i],
                              vtabi_plan_is_literal(plan, first + i), needs_index, err));
     }
     return BASE_OK;
 }
 
-void vtabi_filters_free(struct vtabi_filter *filters, size_t count)
+void vtabi_filters_free(struct vtabi_filters *filters)
 {
-    for (size_t i = 0; filters && i < count; i++) {
-        base_buf_fini(&filters[i].values);
-        base_buf_fini(&filters[i].list);
-        free(filters[i].operands);
+    for (size_t i = 0; filters && i < BASE_COUNT(filters->all); i++) {
+        base_buf_fini(&filters->all[i].values);
+        base_buf_fini(&filters->all[i].list);
+        free(filters->all[i].operands);
     }
-    sqlite3_free(filters);
+    free(filters);
 }
 
 /* Appends the equivalent of one filter to out[*count]. The store orders -0.0 before 0.0, whereas
@@ -215,6 +225,8 @@ static int push_down_filter(struct vtabi_filter *filter, const struct model_colu
         return BASE_OK; /* see is_byte_bound() */
     } else if (!model_rank_is_signed_zero(column->type, filter->operands[0])) {
         pushed.operand = filter->operands[0];
+        filter->is_applied =
+            filter->op == VTABI_OP_EQ && !model_rank_is_null(column->type, pushed.operand);
     } else if (filter->op == VTABI_OP_EQ) {
         out[(*count)++] = (struct model_filter){
             .column = column->id, .op = MODEL_FILTER_GE, .operand = get_zero(column->type, true)};
@@ -363,7 +375,7 @@ int vtabi_filters_match(const struct vtabi_filter *filters, size_t count, struct
         const struct model_column *column = row->binding->columns[filters[i].column];
         struct base_slice value;
         bool present;
-        if (filters[i].ignored)
+        if (filters[i].ignored || filters[i].is_applied)
             continue;
         BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
         if (filters[i].matches_null)
@@ -410,7 +422,7 @@ int vtabi_filters_select(const struct vtabi_filter *filters, size_t count, struc
         bool match = true;
         if (!column || !model_vectors_has_column(&row->vectors, column))
             BASE_TRY(vtabi_filters_match(&filters[i], 1, row, &match, err));
-        else if (!filters[i].ignored)
+        else if (!filters[i].ignored && !filters[i].is_applied)
             BASE_TRY(select_in_vector(&filters[i], column, &row->vectors, err));
         if (!match)
             row->vectors.count = 0;

@@ -170,7 +170,7 @@ struct source {
 
 static void add_column(struct source *s, struct vtabi_row *row, int column)
 {
-    const struct vtabi_table *table = get_table(s->cursor);
+    const struct vtabi_table *table = s->cursor->table;
     struct model_sql_value value;
     if (vtabi_row_get_sql_value(row, row->binding->columns[column],
                                 table->declared[column - table->first_user_column].format, &value,
@@ -185,7 +185,7 @@ static uint32_t match_columns(struct source *s, const struct cursor *c)
 {
     struct vtabi_forecast *f = s->forecast;
     struct cursor *o = s->cursor;
-    const struct vtabi_table *table = get_table(o);
+    const struct vtabi_table *table = o->table;
     const uint32_t variable = f->varying ? f->varying : ~(uint32_t)c->plan.literal_arguments;
     uint32_t score = f->mask = 0;
     if (!vtabi_cursor_may_drive(o, c))
@@ -225,8 +225,8 @@ static bool add_row(void *ctx, const struct model_live_row *live)
 
     const uint32_t varying = vtabi_lookups_get_varying(o);
     for (size_t i = 0; match && i < o->plan.filter_count; i++)
-        if (!varying || !((uint64_t)varying >> o->first_filter >> i & 1))
-            (void)!vtabi_filters_match(&o->filters[i], 1, &s->row, &match, NULL);
+        if (!varying || !((uint64_t)varying >> o->filters->first_argument >> i & 1))
+            (void)!vtabi_filters_match(&o->filters->all[i], 1, &s->row, &match, NULL);
     if (!match)
         return true;
 
@@ -247,7 +247,7 @@ static bool add_row(void *ctx, const struct model_live_row *live)
  * filters. */
 static void predict_from_source(struct vtabi_forecast *f, struct cursor *c, size_t rows_max)
 {
-    struct cursor *const cursors = get_table(c)->host->cursors;
+    struct cursor *const cursors = c->table->host->cursors;
     struct source s = {.forecast = f, .rows_left = rows_max};
     uint32_t best = 1;
     for (s.cursor = cursors; s.cursor; s.cursor = s.cursor->next_open) {
@@ -302,7 +302,7 @@ static void predict_from_step(struct vtabi_forecast *f)
 
 void vtabi_forecast_renew(struct vtabi_forecast *f, struct cursor *c, size_t rows_max)
 {
-    struct vtabi_host *host = get_table(c)->host;
+    struct vtabi_host *host = c->table->host;
     base_buf_reset(&f->coming);
     f->position = 0;
     f->is_from_source = false;

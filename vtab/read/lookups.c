@@ -114,27 +114,27 @@ static void discard_outdated(struct cursor *c)
 {
     struct vtabi_lookups *l = c->lookups;
     vtabi_txn_discard_ended_reads(c->link->host);
-    const int mode = sqlite3_get_autocommit(c->link->host->db) << 2 | c->has_snapshot << 1 |
+    const int mode = sqlite3_get_autocommit(c->link->host->db) << 2 | c->run.has_snapshot << 1 |
                      c->cmd.prefers_own_writes;
     if (has_changed(c) || mode != l->mode)
         discard_group(c);
-    else if (l->trail_version == node_trail_get_version(c->trail) &&
+    else if (l->trail_version == node_trail_get_version(c->execution.trail) &&
              l->arena.size_bytes < MEMORY_MAX)
         return;
 
     base_arena_reset(&l->arena);
     l->results = (struct base_hash_table){.arena = &l->arena};
     l->version = node_get_read_version(c->link->session, c->binding->table);
-    l->trail_version = node_trail_get_version(c->trail);
+    l->trail_version = node_trail_get_version(c->execution.trail);
     l->abandoned_count = 0;
     l->mode = mode;
 }
 
 uint64_t vtabi_lookups_get_arrival(const struct cursor *c)
 {
-    if (!c->open_count)
-        return c->ranked_at;
-    const struct part_read *part = get_part(c, 0);
+    const struct part_read *part = c->part;
+    if (!part)
+        return c->execution.ranked_at;
     return part->read ? node_read_get_arrival(part->read) : part->result->received_at;
 }
 
@@ -142,7 +142,7 @@ uint64_t vtabi_lookups_get_arrival(const struct cursor *c)
 static bool is_after_outer_row(const struct cursor *c, uint64_t requested_at)
 {
     const uint64_t source = c->lookups->forecast.source_plan_id;
-    for (const struct cursor *o = c->link->host->cursors; o && !c->has_snapshot; o = o->next_open)
+    for (const struct cursor *o = c->link->host->cursors; o && !c->run.has_snapshot; o = o->next_open)
         if (vtabi_cursor_may_drive(o, c) && o->link == c->link &&
             (!source || o->plan.id == source) && vtabi_lookups_get_arrival(o) > requested_at)
             return false;
@@ -165,7 +165,7 @@ static bool set_key(struct cursor *c, const struct model_read *cmd)
     struct base_buf *key = &c->lookups->key;
     const uint64_t head[] = {c->plan.id, cmd->row_limit,
                              cmd->slices.count << 16 |
-                                 (uint16_t)(c->consistency << 1 | cmd->reversed)};
+                                 (uint16_t)(c->run.consistency << 1 | cmd->reversed)};
     base_buf_reset(key);
     base_buf_add(key, head, sizeof head);
     base_buf_add_bytes(key, cmd->pkey);
@@ -244,7 +244,8 @@ static void add_commands(struct cursor *c)
 {
     struct vtabi_lookups *l = c->lookups;
     struct part_read part;
-    while (l->count < BASE_COUNT(l->group) && vtabi_cursor_next_command(c, &part)) {
+    size_t position = 0;
+    while (l->count < BASE_COUNT(l->group) && c->reader->next_command(c, &position, &part)) {
         if (!set_key(c, &part.cmd) || is_usable(c, find_result(l)) || find_prefetch(c))
             continue;
         struct prefetch p = {l->hash, base_buf_view(&l->key),
@@ -363,7 +364,7 @@ static int get_reward(const struct cursor *c)
 {
     if (c->lookups->page_bytes > SMALL_PAGE_BYTES || c->plan.kind == VTABI_PLAN_SCAN)
         return 2 * GUESS_COST;
-    return (c->has_snapshot || (node_is_cql_only(c->link->node) && !uses_list(c)) ? 3 : 4) *
+    return (c->run.has_snapshot || (node_is_cql_only(c->link->node) && !uses_list(c)) ? 3 : 4) *
            GUESS_COST;
 }
 
@@ -396,13 +397,13 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
     l->first_guess = l->count;
 
     /* A guess passes through the same conversions and checks as a real lookup. */
-    const int consistency = c->consistency;
+    const int consistency = c->run.consistency;
     sqlite3_value *guess[VTABI_LOOKUP_ARGUMENTS_MAX];
     for (int i = 0; i < argc; i++)
         guess[i] = argv[i];
     for (size_t at = f->position;
          l->count < size && vtabi_forecast_next(f, c->link->host, &at, guess);)
-        if (vtabi_cursor_prepare(c, argc, guess, err) == BASE_OK && c->consistency == consistency)
+        if (vtabi_cursor_prepare(c, argc, guess, err) == BASE_OK && c->run.consistency == consistency)
             add_commands(c);
     base_err_clear(err);
     BASE_TRY(vtabi_cursor_prepare(c, argc, argv, err));
@@ -444,15 +445,14 @@ int vtabi_lookups_begin(struct cursor *c, int argc, sqlite3_value **argv, struct
     discard_outdated(c);
 
     struct part_read part;
-    const bool is_new = !c->plan.is_full_scan && vtabi_cursor_next_command(c, &part) &&
+    const bool is_new = !c->plan.is_full_scan && c->reader->next_command(c, &(size_t){0}, &part) &&
                         set_key(c, &part.cmd) && !is_usable(c, find_result(l));
-    c->next_part = 0;
     if (is_new)
         vtabi_forecast_observe(&l->forecast, c->plan.id, argc, argv);
     if (is_new && !find_prefetch(c))
         BASE_TRY(prefetch(c, argc, argv, err));
 
-    c->uses_lookups = true;
+    c->run.uses_lookups = true;
     return BASE_OK;
 }
 
@@ -549,7 +549,7 @@ static void save_row(struct cursor *c, struct part_read *part, const struct mode
     }
 
     /* Batches from the owner of a store are faster than many saved rows. */
-    if (!c->row.vectors.count || !c->has_snapshot)
+    if (!c->row.vectors.count || !c->run.has_snapshot)
         r->size_bytes_max = MEMORY_MAX / 2;
     r->stage = r->stage == FIRST_ATTEMPT ? SECOND_ATTEMPT : TOO_LARGE;
     c->lookups->abandoned_count++;
@@ -586,7 +586,7 @@ int vtabi_lookups_next(struct cursor *c, struct part_read *part, struct model_li
     struct vtabi_result *r = part->result;
     struct vtabi_saved_row *next = *get_tail(part);
     const bool takes_batches =
-        c->accepts_batches && r->stage == FIRST_ATTEMPT && r->size_bytes > SMALL_PAGE_BYTES;
+        c->run.accepts_batches && r->stage == FIRST_ATTEMPT && r->size_bytes > SMALL_PAGE_BYTES;
 
     if (part->read) {
         BASE_TRY(
@@ -610,7 +610,7 @@ int vtabi_lookups_next(struct cursor *c, struct part_read *part, struct model_li
 
 uint32_t vtabi_lookups_get_varying(const struct cursor *c)
 {
-    return c->uses_lookups ? c->lookups->forecast.varying : 0;
+    return c->run.uses_lookups ? c->lookups->forecast.varying : 0;
 }
 
 struct peek {
@@ -637,15 +637,15 @@ void vtabi_lookups_peek(struct cursor *c, node_peek_fn *visit, void *ctx)
         return;
     }
 
-    base_buf_reset(&c->image);
-    if (vtabi_row_put_key(&c->row, &c->image, NULL) != BASE_OK)
+    struct base_buf *key = &c->row.image;
+    base_buf_reset(key);
+    if (vtabi_row_put_key(&c->row, key, NULL) != BASE_OK)
         return;
-    p.current.pkey = base_slice(c->image.data, model_pkey_len(base_buf_view(&c->image)));
-    p.current.ckey =
-        base_slice(c->image.data + p.current.pkey.len, c->image.len - p.current.pkey.len);
+    p.current.pkey = base_slice(key->data, model_pkey_len(base_buf_view(key)));
+    p.current.ckey = base_slice(key->data + p.current.pkey.len, key->len - p.current.pkey.len);
 
-    for (unsigned i = 0; p.wants_more && i < c->open_count; i++, p.current.pkey.len = 0) {
-        const struct part_read *part = get_part(c, i);
+    for (const struct part_read *part = c->part; p.wants_more && part;
+         part = part->next, p.current.pkey.len = 0) {
         if (part->read && !node_read_peek(part->read, pass_row, &p))
             return; /* each further read might wait for its own timeout */
 

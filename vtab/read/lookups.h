@@ -11,12 +11,12 @@
 /* Returns true if `outer` is another cursor of the statement, and is positioned on a row. */
 static inline bool vtabi_cursor_may_drive(const struct cursor *outer, const struct cursor *c)
 {
-    return outer != c && !outer->eof && outer->plan.statement_number == c->plan.statement_number;
+    return outer != c && !outer->run.eof && outer->plan.statement_number == c->plan.statement_number;
 }
 
 /* lookups.c */
 
-/* Sets c->uses_lookups if the scan that vtabi_cursor_prepare() has prepared for these arguments may
+/* Sets c->run.uses_lookups if the scan that vtabi_cursor_prepare() has prepared for these arguments may
  * use remembered results. It may fetch the scan together with others, and then prepares it again.
  * Returns NOMEM or an error of that function, but leaves the error of a read to its reader. */
 BASE_MUST int vtabi_lookups_begin(struct cursor *c, int argc, sqlite3_value **argv,

@@ -4,12 +4,6 @@
 
 #include "model/type/key.h"
 
-bool vtabi_cursor_looks_up_rows(const struct cursor *c)
-{
-    return c->plan.kind == VTABI_PLAN_PARTITION &&
-           c->plan.prefix_count == c->binding->table->clustering_count;
-}
-
 /* Notes the columns of `kind` that the statement uses as NULL in an absent row. */
 static int note_nulls(struct cursor *c, const struct model_live_row *row,
                       enum model_column_kind kind, struct base_err *err)

@@ -17,22 +17,30 @@ struct vtabi_filter {
     bool matches_null;      /* the filter matches only NULL, and cannot be applied to a batch */
     bool always, never;     /* the filter matches every non-NULL value, or none */
     bool ignored;           /* with this operand, the term is left to SQLite */
+    bool is_applied;        /* the node has evaluated it for every row that it returns */
     struct base_buf values; /* the serialized operands, concatenated */
     struct base_slice *operands; /* point into `values`; those of IN are sorted and distinct */
-    size_t operand_count;
+    size_t operand_count, operand_cap;
     struct base_buf list; /* the operand of an IN or a prefix that is pushed down */
 };
-/* Builds the plan's filters from xFilter's arguments, starting at argv[first]. The caller frees
- * *filters with vtabi_filters_free(), even after a failure. */
+/* The filters of a cursor's plan. They keep their memory for the next xFilter call. */
+struct vtabi_filters {
+    size_t first_argument; /* index of their first operand in xFilter's arguments */
+    struct vtabi_filter all[VTABI_PLAN_FILTERS_MAX];
+    struct model_filter pushed[2 * VTABI_PLAN_FILTERS_MAX]; /* for vtabi_filters_push_down() */
+};
+/* Builds the plan's filters from xFilter's arguments, starting at argv[first]. It allocates
+ * *filters if that is NULL. The caller frees it with vtabi_filters_free(), even after a failure. */
 BASE_MUST int vtabi_filters_build(const struct vtabi_table *table,
                                   const struct vtabi_binding *binding,
                                   const struct vtabi_plan *plan, sqlite3_value **argv, size_t first,
-                                  struct vtabi_filter **filters, struct base_err *err);
-void vtabi_filters_free(struct vtabi_filter *filters, size_t count);
+                                  struct vtabi_filters **filters, struct base_err *err);
+void vtabi_filters_free(struct vtabi_filters *filters); /* accepts NULL */
 /* Stores the equivalents of the filters that an index serves in `out`, and sets *out_count. `out`
  * must have room for 2 * count of them, which borrow from `filters`. The node evaluates them as the
  * cursor does, and omits the rows that do not match. `includes_unindexed` adds the equalities,
- * lists and bounds that no index serves. Fails with NOMEM. */
+ * lists and bounds that no index serves. It sets `is_applied` for each equality whose equivalent is
+ * exact, and the caller clears that if the node may not evaluate it. Fails with NOMEM. */
 BASE_MUST int vtabi_filters_push_down(const struct vtabi_table *table,
                                       const struct vtabi_binding *binding,
                                       struct vtabi_filter *filters, size_t count,
@@ -83,7 +91,9 @@ struct vtabi_value_span {
  * memory for the next call. */
 struct vtabi_request {
     const struct vtabi_table *table;
+    const struct model_table *schema;
     const struct vtabi_plan *plan;
+    bool has_products; /* a key column may have several values, as with IN or a signed zero */
     /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
      * `ranges`. */
     struct base_buf values, keys, bounds;
@@ -104,16 +114,17 @@ struct vtabi_request {
 };
 void vtabi_request_init(struct vtabi_request *request);
 void vtabi_request_fini(struct vtabi_request *request);
+/* Chooses the plan for the following calls of vtabi_request_build(), which borrow all three. */
+void vtabi_request_prepare(struct vtabi_request *request, const struct vtabi_table *table,
+                           const struct vtabi_binding *binding, const struct vtabi_plan *plan);
 /* Builds the keys and slices from xFilter's arguments, and sets *used to the number of arguments
  * consumed. No row matches if part_count is 0, or if a PARTITION plan is not `whole_partitions` and
  * range_count is 0. A SCAN plan has no keys. */
-BASE_MUST int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table *table,
-                                  const struct vtabi_binding *binding,
-                                  const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
+BASE_MUST int vtabi_request_build(struct vtabi_request *request, sqlite3_value **argv, int *used,
                                   struct base_err *err);
 /* Sets *out to `count` of the request's partitions from `first` on, in the format of
  * model_read.row_keys. Each partition may be listed once. The list is valid until the request is
- * built again. Returns NOMEM or LIMIT on failure. */
+ * built again, or its first partition is listed again. Returns NOMEM or LIMIT on failure. */
 BASE_MUST int vtabi_request_list_partitions(struct vtabi_request *request, size_t first,
                                             size_t count, struct base_slice *out);
 /* Returns the error for a scan that is not permitted, or that has visited too many rows. It names
@@ -138,7 +149,7 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
 int vtabi_cursor_next(sqlite3_vtab_cursor *cursor);
 int vtabi_cursor_eof(sqlite3_vtab_cursor *cursor);
 int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, int column);
-void vtabi_cursor_free(struct cursor *cursor); /* frees a spare cursor; accepts NULL */
+void vtabi_cursor_free(struct vtabi_handle *handle); /* frees a spare cursor; accepts NULL */
 int vtabi_cursor_rowid(sqlite3_vtab_cursor *cursor, sqlite3_int64 *rowid);
 
 /* row.c: one live row, decoded column by column. A slot locates one column's cells in the row. */
@@ -155,6 +166,7 @@ struct vtabi_batch_column {
     enum model_type_kind kind;       /* of `values` */
     const struct base_slice *values; /* by row; NULL if all rows have the value `constant` */
     struct model_sql_value constant; /* its bytes are in `bytes` */
+    bool is_terminated;              /* they are text whose only NUL follows it */
     struct base_buf bytes;
     const int64_t *integers; /* `values` by position in the selection, in `bytes`; may be NULL */
 };
@@ -199,6 +211,7 @@ struct vtabi_row {
     /* `scratch` holds temporary conversions, and `value` an assembled collection or a counter's
      * sum. */
     struct base_buf scratch, value;
+    struct base_buf image; /* is free for the cursor's own use, as for ringlet_row_image */
 };
 /* Initializes a row decoder. It borrows `binding`. Returns NOMEM on failure. */
 BASE_MUST int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding);
@@ -216,62 +229,14 @@ BASE_MUST int vtabi_row_get_value(struct vtabi_row *row, const struct model_colu
 BASE_MUST int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
                                       enum sql_format format, struct model_sql_value *out,
                                       struct base_err *err);
-/* Sets SQLite's result directly for the most common kinds of column. Returns false, with nothing
- * set, if the caller must use vtabi_row_get_sql_value() instead. */
-bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
-                               sqlite3_context *context);
+/* Fills the slots of the regular or static columns up to `id`, for a row that is in no batch and
+ * has no `values`. Returns false if the row is corrupt. */
+BASE_MUST bool vtabi_row_index_cells(struct vtabi_row *row, bool is_static, uint32_t id);
 /* Sets row->projection for SQLite's mask of the used columns. */
 void vtabi_row_set_projection(struct vtabi_row *row, uint64_t columns_used);
 /* Makes row->batch_columns[declared] valid for the current batch. It must be a user column. */
 BASE_MUST int vtabi_row_prepare_batch_column(struct vtabi_row *row, const struct vtabi_table *table,
                                              int declared, struct base_err *err);
-/* Sets SQLite's result to the serialized double at `bytes`. Returns false if that is a NaN. */
-static inline bool vtabi_try_double_result(const uint8_t *bytes, sqlite3_context *context)
-{
-    const union {
-        uint64_t bits;
-        double real;
-    } number = {base_get_be64(bytes)};
-    if (__builtin_isnan(number.real))
-        return false;
-
-    sqlite3_result_double(context, number.real);
-    return true;
-}
-/* Implements xColumn for a prepared column of the current batch, as vtabi_row_try_fast_result()
- * does. It handles only constants, NULL and common numbers, which need few registers. */
-static inline bool vtabi_row_try_batch_result(const struct vtabi_row *row,
-                                              const struct vtabi_batch_column *column,
-                                              sqlite3_context *context)
-{
-    if (column->integers) {
-        sqlite3_result_int64(context, column->integers[row->batch_at]);
-        return true;
-    }
-
-    if (!column->values) {
-        const struct model_sql_value *constant = &column->constant;
-        if (constant->kind == MODEL_SQL_TEXT && constant->bytes.len)
-            sqlite3_result_text(context, (const char *)constant->bytes.data,
-                                (int)constant->bytes.len, SQLITE_TRANSIENT);
-        else
-            vtabi_set_result(context, constant);
-        return true;
-    }
-
-    const struct base_slice value = column->values[row->batch_row];
-    const enum model_type_kind kind = column->kind;
-    if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double))
-        return vtabi_try_double_result(value.data, context);
-    if (kind == MODEL_TYPE_BIGINT && value.len == sizeof(int64_t)) {
-        sqlite3_result_int64(context, (int64_t)base_get_be64(value.data));
-    } else if (kind == MODEL_TYPE_INT && value.len == sizeof(int32_t)) {
-        sqlite3_result_int64(context, (int32_t)base_get_be32(value.data));
-    } else {
-        return !value.data; /* SQLite's result is NULL by default */
-    }
-    return true;
-}
 /* Appends the row's encoded partition key and clustering key (ringlet_key) to `out`. */
 BASE_MUST int vtabi_row_put_key(struct vtabi_row *row, struct base_buf *out, struct base_err *err);
 /* Sets *is_new if the row comes after `key`, a result of vtabi_row_put_key(), in the direction of

@@ -52,7 +52,7 @@ void vtabi_request_fini(struct vtabi_request *request)
 }
 
 /* Adds the key that occupies request->keys from offset `at` to the end to the keys to read. */
-static int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
+static inline int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 {
     BASE_TRY(base_array_reserve((void **)&request->parts, &request->part_cap,
                                 request->part_count + 1, sizeof *request->parts));
@@ -85,7 +85,7 @@ static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value
     return add_part(request, at, pkey_len);
 }
 
-static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
+__attribute__((noinline)) static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
                           sqlite3_value *in, struct base_err *err)
 {
     int rc = BASE_OK;
@@ -150,12 +150,16 @@ static int find_constructs(const struct vtabi_request *request, unsigned constru
                            bool is_refused_if_found, bool *has_any, struct base_err *err)
 {
     struct vtabi_host *host = request->table->host;
-    struct vtabi_plan_history history = *vtabi_plan_get_history(host, request->plan);
-    if (!history.is_text_searched &&
-        vtabi_find_constructs(host->db, request->table->name, &history.constructs) != BASE_OK)
+    const struct vtabi_plan_history *known = vtabi_plan_get_history(host, request->plan);
+    *has_any = (known->constructs & constructs) != 0;
+    if (known->is_text_searched)
+        return BASE_OK;
+
+    struct vtabi_plan_history history = *known;
+    if (vtabi_find_constructs(host->db, request->table->name, &history.constructs) != BASE_OK)
         return base_err_no_memory(err, NULL);
     *has_any = (history.constructs & constructs) != 0;
-    history.is_text_searched |= *has_any != is_refused_if_found;
+    history.is_text_searched = *has_any != is_refused_if_found;
     *vtabi_plan_get_history(host, request->plan) = history;
     return BASE_OK;
 }
@@ -299,19 +303,30 @@ static int fail_too_many_keys(struct base_err *err)
 
 /* Partitions. */
 
+/* Adds the partition whose `n` values begin request->tuple, unless none can have such a key. */
+static inline int add_partition(struct vtabi_request *request, size_t n, struct base_err *err)
+{
+    struct base_slice pk = request->tuple[0];
+    if (n > 1) {
+        base_buf_reset(&request->scratch);
+        const int rc = model_pk_compose(request->tuple, n, &request->scratch, err);
+        if (rc != BASE_OK)
+            return rc == BASE_E_LIMIT ? BASE_OK : rc;
+        pk = base_buf_view(&request->scratch);
+    }
+    if (pk.len == 0 || pk.len > MODEL_KEY_LEN_MAX)
+        return BASE_OK;
+
+    const size_t at = request->keys.len;
+    BASE_TRY(model_pkey_put(pk, &request->keys));
+    return add_part(request, at, request->keys.len - at);
+}
+
 /* Adds a partition key to the request for each combination of the first `n` lists. */
 static int build_partition_keys(struct vtabi_request *request, size_t n, struct base_err *err)
 {
     for (bool more = tuple_first(request, 0, n); more; more = tuple_next(request, 0, n)) {
-        base_buf_reset(&request->scratch);
-        const int rc = model_pk_compose(request->tuple, n, &request->scratch, err);
-        if (rc == BASE_E_INVALID || rc == BASE_E_LIMIT) /* no partition can have this key */
-            continue;
-        BASE_TRY(rc);
-
-        const size_t at = request->keys.len;
-        BASE_TRY(model_pkey_put(base_buf_view(&request->scratch), &request->keys));
-        BASE_TRY(add_part(request, at, request->keys.len - at));
+        BASE_TRY(add_partition(request, n, err));
         if (request->part_count > PRODUCT_MAX)
             return fail_too_many_keys(err);
     }
@@ -326,11 +341,9 @@ static int compare_parts(const void *a, const void *b, void *keys)
 }
 
 /* Sorts the request's keys and removes duplicates. */
-static void sort_parts(struct vtabi_request *request)
+__attribute__((noinline)) static void sort_parts(struct vtabi_request *request)
 {
     size_t kept = 0;
-    if (request->part_count < 2)
-        return;
     qsort_r(request->parts, request->part_count, sizeof request->parts[0], compare_parts,
             &request->keys);
     for (size_t i = 0; i < request->part_count; i++)
@@ -345,7 +358,7 @@ int vtabi_request_list_partitions(struct vtabi_request *request, size_t first, s
 {
     enum { ENTRY_OVERHEAD_MAX = 4 }; /* the key's length as a varint, and an empty clustering key */
     struct base_buf *lists = &request->key_lists;
-    const size_t at = lists->len;
+    const size_t at = lists->len = first ? lists->len : 0;
     /* The first call reserves room for all keys, so that no list moves while it is being read. */
     if (!at)
         BASE_TRY(
@@ -486,8 +499,9 @@ static int put_prefix(struct vtabi_request *request, const struct model_table *s
     return BASE_OK;
 }
 
-/* Builds one slice between the bounds for each combination of the clustering prefix's values. */
-static int build_slices(struct vtabi_request *request, const struct model_table *schema,
+/* Builds one slice between the bounds for each combination of the clustering prefix's values, or
+ * only for request->tuple if the request has no products. */
+__attribute__((noinline)) static int build_slices(struct vtabi_request *request, const struct model_table *schema,
                         const struct vtabi_plan *plan, const struct bound *lower,
                         const struct bound *upper, struct base_err *err)
 {
@@ -498,8 +512,8 @@ static int build_slices(struct vtabi_request *request, const struct model_table 
     int rc = BASE_OK;
     void *heap_spans = NULL;
 
-    for (bool more = tuple_first(request, first, n); more && rc == BASE_OK;
-         more = tuple_next(request, first, n)) {
+    for (bool more = !request->has_products || tuple_first(request, first, n);
+         more && rc == BASE_OK; more = request->has_products && tuple_next(request, first, n)) {
         size_t at = request->bounds.len;
         if (count > 0 && count >= cap) { /* a second slice moves the array to the heap */
             rc = base_array_reserve(&heap_spans, &cap, count + 1, sizeof *spans);
@@ -526,20 +540,18 @@ static int build_slices(struct vtabi_request *request, const struct model_table 
 
     if (rc == BASE_OK)
         rc = finish_ranges(request, spans, count);
-    free(heap_spans);
+    if (heap_spans)
+        free(heap_spans);
     return rc;
 }
 
 /* Building the request. */
 
-static int convert_bounds(struct vtabi_request *request, const struct vtabi_plan *plan,
+__attribute__((noinline)) static int convert_bounds(struct vtabi_request *request, const struct vtabi_plan *plan,
                           const struct model_table *schema, sqlite3_value **argv, int *used,
                           struct bound *lower, struct bound *upper, bool *matches_nothing,
                           struct base_err *err)
 {
-    if (!plan->lower && !plan->upper)
-        return BASE_OK;
-
     base_buf_reset(lower->bytes);
     base_buf_reset(upper->bytes);
     const struct model_column *column =
@@ -564,47 +576,121 @@ static int convert_bounds(struct vtabi_request *request, const struct vtabi_plan
     return BASE_OK;
 }
 
-/* Builds the partition keys and slices of a PARTITION plan. */
-static int build_partition_request(struct vtabi_request *request, const struct model_table *schema,
-                                   const struct vtabi_plan *plan, sqlite3_value **argv, int *used,
-                                   struct base_err *err)
+/* Builds the keys of all partitions that the values of the first `count` arguments combine to. */
+__attribute__((noinline)) static int build_products(struct vtabi_request *request, size_t count,
+                                                    sqlite3_value **argv, struct base_err *err)
 {
-    struct bound lower = {.bytes = &request->lower}, upper = {.bytes = &request->upper};
+    if (base_array_reserve((void **)&request->lists, &request->list_cap, count,
+                           sizeof *request->lists) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+
+    request->span_count = 0;
+    for (size_t i = 0; i < count; i++)
+        BASE_TRY(fill_value_list(request, request->schema, i, argv[i], err));
+    return build_partition_keys(request, request->schema->partition_key_count, err);
+}
+
+/* Appends the operand of key column `index` to request->values, or sets *none if it equals no value
+ * of the column's type. */
+static inline int put_key_value(struct vtabi_request *request, size_t index, sqlite3_value *in,
+                                bool *none, struct base_err *err)
+{
+    const struct model_column *column = &request->schema->columns[index];
+    const enum model_type_kind kind = column->type->kind;
+    struct base_buf *out = &request->values;
+
+    /* No collation, affinity or order of a join affects an integer for an integer column. */
+    if ((kind == MODEL_TYPE_BIGINT || kind == MODEL_TYPE_INT) &&
+        sqlite3_value_type(in) == SQLITE_INTEGER) {
+        const int64_t integer = sqlite3_value_int64(in);
+        const size_t len = kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
+        if (base_buf_reserve(out, sizeof integer) != BASE_OK)
+            return base_err_no_memory(err, NULL);
+        base_put_be64(out->data + out->len, (uint64_t)integer << (64 - 8 * len));
+        out->len += len;
+        *none = kind == MODEL_TYPE_INT && (integer < INT32_MIN || integer > INT32_MAX);
+        return BASE_OK;
+    }
+
+    BASE_TRY(vtabi_request_check_operand(request, column, in, index, err));
+    BASE_TRY(vtabi_check_text_operand(request->table, column, in,
+                                      vtabi_plan_is_literal(request->plan, index), err));
+    return vtabi_convert_equality_operand(request->table, column, in, out, none, err);
+}
+
+/* Sets request->tuple to the first `count` arguments, and builds the key of their partition. It
+ * builds none if one of them equals no value. */
+static inline int build_one_key(struct vtabi_request *request, size_t count, sqlite3_value **argv,
+                                struct base_err *err)
+{
+    bool has_none = false;
+    for (size_t i = 0; i < count; i++) {
+        const size_t at = request->values.len;
+        bool none;
+        BASE_TRY(put_key_value(request, i, argv[i], &none, err));
+        request->tuple[i].len = request->values.len - at;
+        has_none |= none;
+    }
+    if (has_none)
+        return BASE_OK;
+
+    for (size_t i = 0, at = 0; i < count; at += request->tuple[i++].len)
+        request->tuple[i].data = request->values.data + at; /* the buffer no longer moves */
+    return add_partition(request, request->schema->partition_key_count, err);
+}
+
+/* Builds the partition keys and slices of a PARTITION plan. */
+static inline int build_partition_request(struct vtabi_request *request, sqlite3_value **argv,
+                                          int *used, struct base_err *err)
+{
+    const struct model_table *schema = request->schema;
+    const struct vtabi_plan *plan = request->plan;
     const size_t keys = schema->partition_key_count + plan->prefix_count;
-    bool matches_nothing = false;
-    if (base_array_reserve((void **)&request->lists, &request->list_cap, keys,
-                           sizeof *request->lists) != BASE_OK ||
-        base_array_reserve((void **)&request->tuple, &request->tuple_cap, keys,
+    struct bound lower = {.bytes = &request->lower}, upper = {.bytes = &request->upper};
+    if (base_array_reserve((void **)&request->tuple, &request->tuple_cap, keys,
                            sizeof *request->tuple) != BASE_OK)
         return base_err_no_memory(err, NULL);
 
     *used = (int)keys;
-    request->whole_partitions = plan->prefix_count == 0 && !plan->lower && !plan->upper;
-    BASE_TRY(
-        convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing, err));
-    if (matches_nothing)
-        return BASE_OK;
+    if (plan->lower || plan->upper) {
+        bool matches_nothing = false;
+        BASE_TRY(convert_bounds(request, plan, schema, argv, used, &lower, &upper, &matches_nothing,
+                                err));
+        if (matches_nothing)
+            return BASE_OK;
+    }
 
-    request->span_count = 0;
-    for (size_t i = 0; i < keys; i++)
-        BASE_TRY(fill_value_list(request, schema, i, argv[i], err));
-    BASE_TRY(build_partition_keys(request, schema->partition_key_count, err));
-    return request->whole_partitions ? BASE_OK
-                                     : build_slices(request, schema, plan, &lower, &upper, err);
+    BASE_TRY(request->has_products ? build_products(request, keys, argv, err)
+                                   : build_one_key(request, keys, argv, err));
+    if (request->whole_partitions || !request->part_count)
+        return BASE_OK;
+    return build_slices(request, schema, plan, &lower, &upper, err);
 }
 
-int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table *table,
-                        const struct vtabi_binding *binding, const struct vtabi_plan *plan,
-                        sqlite3_value **argv, int *used, struct base_err *err)
+void vtabi_request_prepare(struct vtabi_request *request, const struct vtabi_table *table,
+                           const struct vtabi_binding *binding, const struct vtabi_plan *plan)
 {
+    const struct model_table *schema = binding->table;
+    const bool has_keys = plan->kind == VTABI_PLAN_PARTITION;
+    request->table = table;
+    request->schema = schema;
+    request->plan = plan;
+    request->whole_partitions = has_keys && !plan->prefix_count && !plan->lower && !plan->upper;
+
+    request->has_products = plan->in;
+    for (size_t i = 0; has_keys && i < schema->partition_key_count + plan->prefix_count; i++)
+        request->has_products |= vtabi_has_signed_zeros(schema->columns[i].type);
+}
+
+int vtabi_request_build(struct vtabi_request *request, sqlite3_value **argv, int *used,
+                        struct base_err *err)
+{
+    const struct vtabi_plan *plan = request->plan;
     base_buf_reset(&request->values);
     base_buf_reset(&request->keys);
     base_buf_reset(&request->bounds);
     base_buf_reset(&request->key_lists);
-    request->table = table;
-    request->plan = plan;
     request->part_count = request->range_count = 0;
-    request->whole_partitions = false;
     *used = 0;
 
     if (plan->assumes_row_value)
@@ -612,9 +698,10 @@ int vtabi_request_build(struct vtabi_request *request, const struct vtabi_table 
     if (plan->kind == VTABI_PLAN_KEY)
         BASE_TRY(build_row_keys(request, plan, argv[(*used)++], err));
     else if (plan->kind == VTABI_PLAN_PARTITION)
-        BASE_TRY(build_partition_request(request, binding->table, plan, argv, used, err));
+        BASE_TRY(build_partition_request(request, argv, used, err));
 
-    sort_parts(request);
+    if (request->part_count > 1)
+        sort_parts(request);
     return BASE_OK;
 }
 

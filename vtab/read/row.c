@@ -27,6 +27,7 @@ int vtabi_row_init(struct vtabi_row *row, const struct vtabi_binding *binding)
     base_buf_init(&row->ck, VTABI_BUF_MAX);
     base_buf_init(&row->scratch, VTABI_BUF_MAX);
     base_buf_init(&row->value, VTABI_BUF_MAX);
+    base_buf_init(&row->image, VTABI_BUF_MAX);
 
     /* One allocation holds the partition key values, the clustering end offsets, the slots and the
      * ids of the projection. */
@@ -57,6 +58,7 @@ void vtabi_row_fini(struct vtabi_row *row)
     base_buf_fini(&row->ck);
     base_buf_fini(&row->scratch);
     base_buf_fini(&row->value);
+    base_buf_fini(&row->image);
     *row = (struct vtabi_row){0};
 }
 
@@ -147,64 +149,55 @@ static int get_clustering_value(struct vtabi_row *row, uint32_t position, struct
 
 /* Cells. */
 
-/* Fills the slots, which locate each column's cells, until column `id` is reached or passed, and
- * sets *found to its slot or to NULL. The loop uses a local iterator that stays in registers.
- * Copying a struct that was just written field by field would stall on the store buffer, which
- * costs a third of a scan's time. */
-static int find_cell_slot(struct vtabi_row *row, bool is_static, uint32_t id,
-                          struct vtabi_cell_slot **found, struct base_err *err)
+/* The loop uses a local iterator that stays in registers. Copying a struct that was just written
+ * field by field would stall on the store buffer, which costs a third of a scan's time. */
+bool vtabi_row_index_cells(struct vtabi_row *row, bool is_static, uint32_t id)
 {
     struct vtabi_cells *cells = &row->cells[is_static];
+    const struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
+    const uint64_t number = row->number;
     struct model_cells it = {.column = 0};
     uint32_t upto = 0;
-    *found = NULL;
 
-    if (cells->number != row->number) {
-        struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
-        struct model_row head;
-        if (encoded.len == 0)
-            upto = UINT32_MAX;
-        else if (!model_row_decode(encoded, &head))
-            return fail_corrupt(row, "row", err);
-        else
-            it = model_cells_begin(&head);
-    } else {
+    if (cells->number == number) {
         it = cells->it;
         upto = cells->upto;
+    } else if (encoded.len && !model_cells_open(encoded, &it)) {
+        return false;
     }
 
     while (upto < id) {
         const uint8_t *at = it.reader.next;
-        uint32_t column_before = it.column;
-        struct model_cell cell;
-        int n = model_cells_next(&it, &cell);
-        if (n < 0)
-            return fail_corrupt(row, "cells", err);
-        if (n == 0) {
+        const uint32_t column_before = it.column;
+        struct base_slice value;
+        if (at == it.reader.end) {
             upto = UINT32_MAX;
             break;
         }
 
-        /* In a row that is being written, a collection's elements follow its tombstone. */
-        if (cell.column >= row->binding->id_count ||
-            (cell.flags & (MODEL_CELL_DEAD | MODEL_CELL_COMPLEX_DELETION)))
-            continue;
-        upto = cell.column;
-        struct vtabi_cell_slot *slot = &row->slots[cell.column];
-        if (slot->number != row->number) {
-            slot->number = row->number;
-            slot->value = cell.value;
-            slot->at = at;
-            slot->column_before = column_before;
+        if (!model_cells_next_plain(&it, &value)) {
+            struct model_cells next = it;
+            struct model_cell cell;
+            if (model_cells_next_slow(&next, &cell) <= 0)
+                return false;
+            it = next;
+            value = cell.value;
+            /* In a row that is being written, a collection's elements follow its tombstone. */
+            if (!model_cell_is_live(&cell))
+                continue;
         }
+
+        if (it.column >= row->binding->id_count)
+            continue;
+        upto = it.column;
+        if (row->slots[upto].number != number)
+            row->slots[upto] = (struct vtabi_cell_slot){number, value, at, column_before};
     }
 
-    cells->number = row->number;
+    cells->number = number;
     cells->it = it;
     cells->upto = upto;
-    if (row->slots[id].number == row->number)
-        *found = &row->slots[id];
-    return BASE_OK;
+    return true;
 }
 
 /* Assembles the cells of a multi-cell column into its serialized value. */
@@ -253,9 +246,10 @@ static int sum_counter_shards(struct vtabi_row *row, struct base_slice *value, s
 static int get_cell_value(struct vtabi_row *row, const struct model_column *column,
                           struct base_slice *value, bool *present, struct base_err *err)
 {
-    struct vtabi_cell_slot *slot;
-    BASE_TRY(find_cell_slot(row, column->kind == MODEL_COLUMN_STATIC, column->id, &slot, err));
-    if (!slot)
+    const struct vtabi_cell_slot *slot = &row->slots[column->id];
+    if (!vtabi_row_index_cells(row, column->kind == MODEL_COLUMN_STATIC, column->id))
+        return fail_corrupt(row, "cells", err);
+    if (slot->number != row->number)
         return BASE_OK;
     if (BASE_UNLIKELY(model_type_is_multicell(column->type)))
         return assemble_multicell_value(row, slot, column, value, present, err);
@@ -301,99 +295,6 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column
     if (column->kind == MODEL_COLUMN_PARTITION_KEY)
         return get_partition_key_value(row, column->position, value, err);
     return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
-}
-
-/* The result of find_cell_fast(), a fast path for a value among the first FAST_CELLS_MAX cells of a
- * row that has only a row marker and cells. Most scans need no more, and filling the slots would
- * cost them more than it saves. FAST_UNKNOWN means that the caller must use find_cell_slot(). */
-enum fast_result { FAST_UNKNOWN, FAST_NULL, FAST_FOUND };
-#define FAST_CELLS_MAX 6
-static inline enum fast_result find_cell_fast(const struct vtabi_row *row, uint32_t id,
-                                              struct base_slice *value)
-{
-    struct model_cells it;
-    struct model_cell cell;
-    *value = (struct base_slice){0};
-    if (row->cells[0].number == row->number || !model_cells_begin_plain(row->live.row, &it))
-        return FAST_UNKNOWN;
-
-    for (int i = 0; i < FAST_CELLS_MAX; i++) {
-        int n = model_cells_next(&it, &cell);
-        if (n == 0 || (n > 0 && cell.column > id))
-            return FAST_NULL;
-        if (n < 0 || (cell.column == id && cell.flags))
-            return FAST_UNKNOWN;
-        if (cell.column == id) {
-            *value = cell.value;
-            return FAST_FOUND;
-        }
-    }
-    return FAST_UNKNOWN;
-}
-
-bool vtabi_row_try_fast_result(struct vtabi_row *row, const struct model_column *column,
-                               sqlite3_context *context)
-{
-    struct model_sql_value value;
-    struct base_slice bytes;
-    if (!column || vtabi_get_sql_type(row->binding, column) != column->type)
-        return false;
-
-    if (row->live.values) {
-        bytes = row->live.values[column->id];
-        if (!bytes.data)
-            return true;
-        base_buf_reset(&row->scratch);
-        if (!model_value_to_sql_quick(column->type, bytes, &value) &&
-            (model_value_to_sql(column->type, bytes, &value, &row->scratch, NULL) != BASE_OK ||
-             value.kind == MODEL_SQL_NULL))
-            return false;
-        vtabi_set_result(context, &value);
-        return true;
-    }
-
-    if (column->kind == MODEL_COLUMN_CLUSTERING) {
-        if (column->position || !model_ckey_first_integer(column->type, column->descending,
-                                                          row->live.ckey, &value.integer))
-            return false;
-        sqlite3_result_int64(context, value.integer);
-        return true;
-    }
-
-    /* This case is common: SQLite retests a term on a text key for each row, and so fetches the key
-     * each time. */
-    if (column->kind == MODEL_COLUMN_PARTITION_KEY) {
-        if (get_partition_key_value(row, column->position, &bytes, NULL) != BASE_OK ||
-            !model_value_to_sql_quick(column->type, bytes, &value))
-            return false;
-        vtabi_set_result(context, &value);
-        return true;
-    }
-
-    if (column->kind != MODEL_COLUMN_REGULAR)
-        return false;
-    enum fast_result fast_result = find_cell_fast(row, column->id, &bytes);
-    if (fast_result == FAST_UNKNOWN) {
-        struct vtabi_cell_slot *slot;
-        if (column->type->kind == MODEL_TYPE_COUNTER)
-            return false;
-        if (find_cell_slot(row, false, column->id, &slot, NULL) != BASE_OK)
-            return false;
-        fast_result = slot ? FAST_FOUND : FAST_NULL;
-        bytes = slot ? slot->value : bytes;
-    }
-
-    if (fast_result == FAST_NULL)
-        return true; /* SQLite's result is NULL by default */
-    if (column->type->kind == MODEL_TYPE_DOUBLE && bytes.len == sizeof(double))
-        return vtabi_try_double_result(bytes.data, context);
-    if (!model_value_to_sql_quick(column->type, bytes, &value))
-        return false;
-    if (value.kind == MODEL_SQL_INTEGER)
-        sqlite3_result_int64(context, value.integer);
-    else
-        vtabi_set_result(context, &value);
-    return true;
 }
 
 static int get_standard_value(struct vtabi_row *row, const struct model_column *column,
@@ -498,13 +399,17 @@ static int prepare_constant(struct vtabi_row *row, const struct model_column *co
     struct model_sql_value *value = &out->constant;
     const int rc = vtabi_row_get_sql_value(row, column, format, value, err);
     out->values = NULL;
+    out->is_terminated = false;
     if (rc != BASE_OK || value->kind == MODEL_SQL_NULL || value->kind == MODEL_SQL_INTEGER ||
         value->kind == MODEL_SQL_REAL)
         return rc;
     base_buf_reset(&out->bytes);
-    if (base_buf_put_slice(&out->bytes, value->bytes) != BASE_OK)
+    if (base_buf_put_slice(&out->bytes, value->bytes) != BASE_OK ||
+        base_buf_put_u8(&out->bytes, 0) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    value->bytes = base_buf_view(&out->bytes);
+    value->bytes.data = out->bytes.data;
+    out->is_terminated =
+        value->kind == MODEL_SQL_TEXT && !memchr(value->bytes.data, 0, value->bytes.len);
     return BASE_OK;
 }
 

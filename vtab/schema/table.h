@@ -165,8 +165,8 @@ struct vtabi_table {
         uint32_t shape; /* 0 if the entry is free */
         bool has_limit;
     } limit_notes[32];
-    struct cursor *spare_cursor;  /* a closed cursor, reused to avoid allocation */
-    struct cursor *newest_cursor; /* the most recently opened cursor, while it is open */
+    struct vtabi_handle *spare_cursor;  /* a closed cursor, reused to avoid allocation */
+    struct vtabi_handle *newest_cursor; /* the most recently opened cursor, while it is open */
 };
 
 /* define.c: declarations. */

@@ -41,8 +41,14 @@ struct vtabi_ranked {
     struct input_table input;
 };
 
-void vtabi_ranked_free(struct vtabi_ranked *r)
+void vtabi_ranked_stop(struct cursor *c)
 {
+    struct vtabi_ranked *r = c->ranked;
+    c->reader->stop(c);
+    c->ranked = NULL;
+    if (!r)
+        return;
+
     model_ranking_fini(&r->ranking);
     sqlite3_finalize(r->statement);
     sqlite3_close(r->db);
@@ -90,18 +96,18 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
 {
     const struct vtabi_plan *plan = &c->plan;
     const struct model_column *column = c->binding->columns[plan->orders[0].column];
-    struct vtabi_host *host = get_table(c)->host;
+    struct vtabi_host *host = c->table->host;
     struct vtabi_plan_history history = *vtabi_plan_get_history(host, plan);
     if (!column || plan->exact_count < 0 || history.extreme == VTABI_EXTREME_NOT)
         return VTABI_MATCH_NONE;
     if (history.extreme == VTABI_EXTREME_ONLY)
         return VTABI_MATCH_CALLER;
 
-    const struct base_slice alias = vtabi_get_declaration(get_table(c), column)->written_name;
+    const struct base_slice alias = vtabi_get_declaration(c->table, column)->written_name;
     const char *function = plan->may_be_minimum ? "min" : "max";
     enum vtabi_match match =
         vtabi_match_aggregate(host->db, function, alias.len ? alias : column->name,
-                              get_table(c)->name, plan->exact_count);
+                              c->table->name, plan->exact_count);
 
     /* An application's function may need every row. A statement keeps the function with which it
      * was compiled, so one check holds for the life of the plan. */
@@ -118,7 +124,7 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
 bool vtabi_needs_only_extreme(const struct cursor *c)
 {
     for (size_t i = 0; i < c->plan.filter_count; i++)
-        if (c->filters[i].ignored)
+        if (c->filters->all[i].ignored)
             return false;
     return vtabi_match_extreme_of_plan(c) == VTABI_MATCH_CALLER;
 }
@@ -126,7 +132,7 @@ bool vtabi_needs_only_extreme(const struct cursor *c)
 /* Returns true if another connection can move a row within the order between two rounds. */
 static bool may_rows_move(const struct cursor *c)
 {
-    for (size_t i = 0; !c->has_snapshot && i < c->plan.order_count; i++) {
+    for (size_t i = 0; !c->run.has_snapshot && i < c->plan.order_count; i++) {
         const struct model_column *column = c->binding->columns[c->plan.orders[i].column];
         if (column && !model_column_is_key(column))
             return true;
@@ -139,7 +145,7 @@ static uint64_t guess_wanted_rows(const struct cursor *c)
 {
     const struct vtabi_plan *plan = &c->plan;
     const struct vtabi_limit_guess guess =
-        vtabi_guess_limit(get_table(c)->host->db, get_table(c)->name);
+        vtabi_guess_limit(c->table->host->db, c->table->name);
     const bool may_filter =
         get_history(c)->has_read_past_first_row ||
         guess.condition_count > plan->filter_count + plan->has_allow_filtering + plan->consistency;
@@ -160,17 +166,17 @@ static uint64_t guess_wanted_rows(const struct cursor *c)
 /* Returns the number of rows that SQLite will probably take. */
 static uint64_t estimate_wanted_rows(const struct cursor *c)
 {
-    struct vtabi_host *host = get_table(c)->host;
+    struct vtabi_host *host = c->table->host;
     bool may_filter;
     if (c->search)
-        return c->expected_rows;
+        return c->run.expected_rows;
     if (c->plan.limit)
-        return c->expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
-                   ? 2 * c->expected_rows + SPARE_TIES
-                   : c->expected_rows;
+        return c->run.expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
+                   ? 2 * c->run.expected_rows + SPARE_TIES
+                   : c->run.expected_rows;
 
     if (c->plan.guesses_limit) {
-        if (c->filter_calls == 1 || !get_history(c)->guessed_rows)
+        if (c->execution.filter_calls == 1 || !get_history(c)->guessed_rows)
             get_history(c)->guessed_rows = guess_wanted_rows(c);
         return get_history(c)->guessed_rows;
     }
@@ -225,14 +231,14 @@ int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, str
 
     for (size_t i = 0; i < c->plan.filter_count; i++)
         config.omits_nulls |=
-            c->filters[i].column == c->plan.orders[0].column && !c->filters[i].ignored;
+            c->filters->all[i].column == c->plan.orders[0].column && !c->filters->all[i].ignored;
     r->orders[0].nearest = nearest;
 
     model_ranking_init(&r->ranking, &config);
     base_buf_init(&r->record, INT32_MAX);
     c->ranked = r;
-    c->expected_rows = UINT64_MAX;
-    c->cmd.takes_batches = c->accepts_batches = false;
+    c->run.expected_rows = UINT64_MAX;
+    c->cmd.takes_batches = c->run.accepts_batches = false;
     return BASE_OK;
 }
 
@@ -265,7 +271,7 @@ static int check_ranking(const struct cursor *c, int rc, struct base_err *err)
 
 static void rewind_read(struct cursor *c)
 {
-    vtabi_cursor_rewind(c);
+    c->reader->stop(c);
     c->ranked->read_count = 0;
 }
 
@@ -273,12 +279,15 @@ static void rewind_read(struct cursor *c)
 static int read_row(struct cursor *c, bool *match, struct base_err *err)
 {
     *match = false;
-    BASE_TRY(vtabi_cursor_read_row(c, &c->row.live, err));
+    BASE_TRY(c->reader->fetch(c, err));
     if (!c->row.live.pkey.len)
         return BASE_OK;
-    if (c->ranked->read_count++ == c->visited_rows_max)
-        return vtabi_fail_missing_key(get_table(c), c->binding, &c->plan, err);
-    return vtabi_filters_match(c->filters, c->plan.filter_count, &c->row, match, err);
+    if (c->ranked->read_count++ == c->run.visited_rows_max)
+        return vtabi_fail_missing_key(c->table, c->binding, &c->plan, err);
+    *match = true;
+    if (!c->plan.filter_count)
+        return BASE_OK;
+    return vtabi_filters_match(c->filters->all, c->plan.filter_count, &c->row, match, err);
 }
 
 /* Reads c->cmd from its start, and passes the rows to the ranking until that is full or
@@ -360,7 +369,7 @@ static int probe_order(struct cursor *c, uint32_t count, uint64_t rows_max, stru
 
     c->cmd.rank = model_ranking_set_limit(&c->ranked->ranking, count);
     const int rc = read_round(c, rows_max, err);
-    vtabi_cursor_rewind(c);
+    c->reader->stop(c);
     c->cmd = lookup;
     return rc;
 }
@@ -391,8 +400,8 @@ static int read_round_with_lookup(struct cursor *c, struct base_err *err)
     bool is_done = false;
 
     /* In a cluster's transaction, the other rows of a probe could fail the COMMIT. */
-    if (!c->cmd.rank || c->uses_lookups ||
-        (!c->has_snapshot && (!sqlite3_get_autocommit(get_table(c)->host->db) ||
+    if (!c->cmd.rank || c->run.uses_lookups ||
+        (!c->run.has_snapshot && (!sqlite3_get_autocommit(c->table->host->db) ||
                               c->link->joined_count || c->binding->table->options.transactional)))
         return look_up(c, UINT64_MAX, &is_done, err);
 
@@ -563,16 +572,16 @@ static int take_from_sorter(struct vtabi_ranked *r, struct model_live_row *row,
 int vtabi_ranked_next(struct cursor *c, struct base_err *err)
 {
     struct vtabi_ranked *r = c->ranked;
-    if (c->plan.may_be_minimum && c->visited_rows) {
+    if (c->plan.may_be_minimum && c->run.visited_rows) {
         c->row.live = (struct model_live_row){0};
         return BASE_OK;
     }
 
-    if (c->plan.guesses_limit && get_history(c)->taken_rows <= c->visited_rows)
-        get_history(c)->taken_rows = c->visited_rows + 1;
+    if (c->plan.guesses_limit && get_history(c)->taken_rows <= c->run.visited_rows)
+        get_history(c)->taken_rows = c->run.visited_rows + 1;
 
     while (!r->db && !model_ranking_next(&r->ranking, &c->row.live)) {
-        if (c->visited_rows)
+        if (c->run.visited_rows)
             get_history(c)->has_read_past_first_row = true;
         if (model_ranking_begin_round(&r->ranking, &c->cmd.rank) != BASE_OK)
             return base_err_no_memory(err, "sort rows");

@@ -39,8 +39,14 @@ struct vtabi_search {
     sqlite3_value *k, *effort, *operands[VTABI_SEARCH_TERMS_MAX];
 };
 
-void vtabi_search_free(struct vtabi_search *s)
+void vtabi_search_stop(struct cursor *c)
 {
+    struct vtabi_search *s = c->search;
+    vtabi_ranked_stop(c);
+    c->search = NULL;
+    if (!s)
+        return;
+
     for (size_t i = 0; i < BASE_COUNT(s->operands); i++)
         sqlite3_value_free(s->operands[i]);
     sqlite3_value_free(s->k);
@@ -64,7 +70,7 @@ static int read_query(struct cursor *c, int declared, sqlite3_value *in, struct 
     if (!column || !model_type_get_float_dimensions(column->type))
         return base_err_set(err, BASE_E_STALE, "the vector column was dropped");
     const struct model_index *index = model_index_find_vector(c->binding->table, column->id);
-    const uint8_t declared_metric = vtabi_get_declaration(get_table(c), column)->metric;
+    const uint8_t declared_metric = vtabi_get_declaration(c->table, column)->metric;
     const uint8_t metric = index ? index->metric : declared_metric;
     if (declared_metric && declared_metric != metric)
         return base_err_set(err, BASE_E_INVALID,
@@ -128,7 +134,7 @@ static int read_arguments(struct cursor *c, sqlite3_value **argv, struct base_er
 
     for (size_t i = 0; i < plan->term_count; i++) {
         BASE_TRY(copy_value(argv[plan->terms[i].argument], &c->search->operands[i], err));
-        if (vtabi_get_hidden_kind(get_table(c), plan->terms[i].column) != VTABI_DISTANCE)
+        if (vtabi_get_hidden_kind(c->table, plan->terms[i].column) != VTABI_DISTANCE)
             continue;
         /* SQLite sorts text and blobs after every number, so such a bound would have no effect. */
         const int type = sqlite3_value_numeric_type(c->search->operands[i]);
@@ -144,14 +150,14 @@ static int read_arguments(struct cursor *c, sqlite3_value **argv, struct base_er
 /* Returns INVALID unless k will count the rows that the statement means. */
 static int check_k(const struct cursor *c, struct base_err *err)
 {
-    struct vtabi_table *table = get_table(c);
+    struct vtabi_table *table = c->table;
     for (size_t i = 0; i < c->plan.filter_count; i++)
-        if (c->filters[i].ignored && c->filters[i].op != VTABI_OP_NE) /* <> is also a search term */
+        if (c->filters->all[i].ignored && c->filters->all[i].op != VTABI_OP_NE) /* <> is also a search term */
             return base_err_set(
                 err, BASE_E_INVALID,
                 "%s.%.*s: k cannot count rows under a condition that mixes types: use "
                 "ORDER BY distance LIMIT instead",
-                table->name, BASE_SLICE_ARG(vtabi_column_name(table, c->filters[i].column)));
+                table->name, BASE_SLICE_ARG(vtabi_column_name(table, c->filters->all[i].column)));
 
     bool is_as_written;
     if (vtabi_check_k(table, c->binding, &c->plan, &is_as_written) != BASE_OK)
@@ -181,11 +187,8 @@ static bool is_upper_bound(unsigned char op)
 /* Replaces c->ranked with a ranking whose first round has that many rows. */
 static int open_ranking(struct cursor *c, uint64_t first_rows, struct base_err *err)
 {
-    vtabi_cursor_rewind(c);
-    if (c->ranked)
-        vtabi_ranked_free(c->ranked);
-    c->ranked = NULL;
-    c->expected_rows = first_rows;
+    vtabi_ranked_stop(c);
+    c->run.expected_rows = first_rows;
     return vtabi_ranked_open(c, &c->search->nearest, err);
 }
 
@@ -196,7 +199,7 @@ static int open_without_k(struct cursor *c, struct base_err *err)
     const struct vtabi_plan_search *plan = &c->plan.search;
     struct vtabi_search_limit limit = {0};
     if ((plan->is_ordered || !plan->order_count) &&
-        vtabi_find_search_limit(get_table(c), &c->plan, &limit) != BASE_OK)
+        vtabi_find_search_limit(c->table, &c->plan, &limit) != BASE_OK)
         return base_err_no_memory(err, NULL);
 
     bool may_end_early = limit.rows || !(plan->order_count || limit.is_sorted);
@@ -219,7 +222,7 @@ static int open_without_k(struct cursor *c, struct base_err *err)
 
 int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err)
 {
-    const struct vtabi_table *table = get_table(c);
+    const struct vtabi_table *table = c->table;
     BASE_ASSERT(c->plan.is_search && !c->search); /* README.md, invariant 1 */
 
     struct vtabi_search *s = c->search = sqlite3_malloc64(sizeof *s);
@@ -239,8 +242,8 @@ int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *e
     if (s->k)
         BASE_TRY(check_k(c, err));
 
-    c->cmd.values = c->cmd.precedes_deletion = c->cmd.takes_batches = c->accepts_batches = false;
-    c->expected_rows = UINT64_MAX;
+    c->cmd.values = c->cmd.precedes_deletion = c->cmd.takes_batches = c->run.accepts_batches = false;
+    c->run.expected_rows = UINT64_MAX;
     if (!s->rows_left)
         return BASE_OK;
     return s->k ? open_ranking(c, choose_rows_for_k(c), err) : open_without_k(c, err);
@@ -261,7 +264,7 @@ static bool is_within_bound(double distance, unsigned char op, sqlite3_value *op
 static int test_pattern(struct cursor *c, unsigned char op, const struct model_sql_value *value,
                         sqlite3_value *operand, bool *holds, struct base_err *err)
 {
-    sqlite3 *db = get_table(c)->host->db;
+    sqlite3 *db = c->table->host->db;
     const bool is_like = op == SQLITE_INDEX_CONSTRAINT_LIKE;
     sqlite3_stmt *test = NULL;
     const char *sql = is_like ? "SELECT ? LIKE ?" : "SELECT ? GLOB ?";
@@ -281,7 +284,7 @@ static int test_pattern(struct cursor *c, unsigned char op, const struct model_s
 static int test_term(struct cursor *c, const struct vtabi_search_term *term, sqlite3_value *operand,
                      bool *holds, struct base_err *err)
 {
-    const struct vtabi_table *table = get_table(c);
+    const struct vtabi_table *table = c->table;
     const struct model_column *column = c->binding->columns[term->column];
     const enum sql_format format = table->declared[term->column - table->first_user_column].format;
     struct base_buf *scratch = &c->search->scratch;
@@ -340,7 +343,7 @@ static int take_row(struct cursor *c, enum verdict *verdict, struct base_err *er
     struct vtabi_search *s = c->search;
     struct base_slice vector = {0};
     bool is_present = false;
-    BASE_TRY(c->ranked ? vtabi_ranked_next(c, err) : vtabi_cursor_read_row(c, &c->row.live, err));
+    BASE_TRY(c->ranked ? vtabi_ranked_next(c, err) : c->reader->fetch(c, err));
     *verdict = c->row.live.pkey.len ? ROW_IS_OMITTED : ROW_IS_END;
     if (*verdict == ROW_IS_END)
         return BASE_OK;
@@ -355,7 +358,7 @@ static int take_row(struct cursor *c, enum verdict *verdict, struct base_err *er
         const struct vtabi_search_term *term = &c->plan.search.terms[i];
         enum verdict failure = ROW_SEEMS_TO_FAIL;
         bool holds = true;
-        if (vtabi_get_hidden_kind(get_table(c), term->column) == VTABI_DISTANCE) {
+        if (vtabi_get_hidden_kind(c->table, term->column) == VTABI_DISTANCE) {
             holds = is_within_bound(s->distance, term->op, s->operands[i]);
             failure = is_upper_bound(term->op) ? ROW_IS_TOO_FAR : ROW_IS_OMITTED;
         } else {
@@ -446,7 +449,7 @@ int vtabi_search_next(struct cursor *c, struct base_err *err)
 {
     struct vtabi_search *s = c->search;
     count_previous_row(c);
-    if (s->k && s->rows_left && !c->visited_rows && c->plan.search.term_count)
+    if (s->k && s->rows_left && !c->run.visited_rows && c->plan.search.term_count)
         BASE_TRY(widen_first_round(c, err));
 
     enum verdict verdict = s->rows_left || isfinite(s->tie_distance) ? ROW_IS_OMITTED : ROW_IS_END;
@@ -470,16 +473,16 @@ int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err)
                         "%s: the hidden columns distance, k and search_effort need v MATCH ?, "
                         "outside any OR (use UNION) and in ON if the table is on the right of a "
                         "LEFT JOIN; if the name means another column, qualify it",
-                        get_table(c)->name);
+                        c->table->name);
 }
 
 /* Returns true if an expression of an UPDATE is reading a hidden column. In UPDATE ... FROM, older
  * versions of SQLite also fetch all of them, in their order. */
 static bool is_read_by_update(const struct cursor *c)
 {
-    const struct vtabi_table *table = get_table(c);
+    const struct vtabi_table *table = c->table;
     return table->joined && c->plan.columns_used == UINT64_MAX &&
-           c->fetched_row_numbers[table->hidden[VTABI_ALLOW_FILTERING][0]] != c->row.number;
+           c->outputs[table->hidden[VTABI_ALLOW_FILTERING][0]].fetched_row_number != c->row.number;
 }
 
 int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_column kind,

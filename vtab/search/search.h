@@ -21,7 +21,7 @@ BASE_MUST int vtabi_ranked_next(struct cursor *c, struct base_err *err);
 /* Returns to the first row. No more rows may have been taken than the first round was to have. */
 void vtabi_ranked_rewind(struct vtabi_ranked *ranked);
 /* Returns true if c->ranked sorts an index lookup that has lately had few rows. If the caller then
- * sets c->uses_lookups, the lookup is read whole, with c->cmd as it is. */
+ * sets c->run.uses_lookups, the lookup is read whole, with c->cmd as it is. */
 bool vtabi_ranked_is_small_lookup(const struct cursor *c);
 /* Implements vtabi_lookups_peek() with the remaining rows of the current round. */
 void vtabi_ranked_peek(const struct vtabi_ranked *r, node_peek_fn *visit, void *ctx);
@@ -29,11 +29,12 @@ void vtabi_ranked_peek(const struct vtabi_ranked *r, node_peek_fn *visit, void *
 bool vtabi_ranked_is_approximate(const struct vtabi_ranked *ranked);
 /* Returns true if a row that sorts before the current one may not have been returned. */
 bool vtabi_ranked_may_have_missed(const struct vtabi_ranked *ranked);
-void vtabi_ranked_free(struct vtabi_ranked *ranked); /* the cursor's reads must be closed */
+/* Closes the cursor's reads, and frees c->ranked if it is set. */
+void vtabi_ranked_stop(struct cursor *c);
 
 /* Sets c->search, and perhaps c->ranked, from xFilter's arguments once the others are parsed.
  * Returns INVALID for an unsuitable query, k or effort, or if the plan would give k another meaning
- * than the statement does. The caller frees c->search even after a failure. */
+ * than the statement does. Call vtabi_search_stop() even after a failure. */
 BASE_MUST int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *err);
 /* Sets c->row to the next row of the search. Its pkey is empty at the end. */
 BASE_MUST int vtabi_search_next(struct cursor *c, struct base_err *err);
@@ -43,6 +44,7 @@ BASE_MUST int vtabi_search_get_value(const struct cursor *c, enum vtabi_hidden_c
                                      struct model_sql_value *out, struct base_err *err);
 /* Returns that error. */
 BASE_MUST int vtabi_fail_missing_search(const struct cursor *c, struct base_err *err);
-void vtabi_search_free(struct vtabi_search *search); /* the cursor's reads must be closed */
+/* Does what vtabi_ranked_stop() does, and frees c->search if it is set. */
+void vtabi_search_stop(struct cursor *c);
 
 #endif
