@@ -60,16 +60,6 @@ static int put_clustering_value(const struct model_column *column, struct base_s
 {
     struct base_reader in = base_reader(ckey);
     const size_t start = out->len;
-    int64_t integer;
-
-    if (column->position == 0 &&
-        model_ckey_first_integer(column->type, column->descending, ckey, &integer)) {
-        const size_t len = column->type->kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof integer;
-        BASE_TRY(base_buf_reserve(out, sizeof integer));
-        base_put_be64(out->data + start, (uint64_t)integer << (64 - 8 * len));
-        out->len += len;
-        return BASE_OK;
-    }
 
     /* Reaching a component means decoding those before it, which are then discarded. */
     for (const struct model_column *c = column - column->position; c <= column; c++) {
@@ -83,11 +73,40 @@ static int put_clustering_value(const struct model_column *column, struct base_s
     return BASE_OK;
 }
 
+/* Decodes a first clustering column of type int or bigint, unless one of its values is empty. Its
+ * scratch buffer must have room for 8 bytes a row. */
+static bool decode_first_integers(struct model_vectors *v, const struct model_column *column,
+                                  struct model_vector *out)
+{
+    const struct model_type type = {.kind = column->type->kind};
+    const size_t len = type.kind == MODEL_TYPE_INT ? sizeof(int32_t) : sizeof(int64_t);
+    const bool descending = column->descending;
+    const struct model_keyed_row *encoded = v->span.count || v->batch.block ? NULL : v->batch.rows;
+    struct base_slice *values = out->values;
+    uint8_t *p = out->scratch.data;
+
+    for (const uint16_t *row = v->rows, *end = row + v->count; row < end; row++) {
+        const struct base_slice ckey =
+            encoded ? encoded[*row].ckey : model_vectors_get_ckey(v, *row);
+        int64_t integer;
+        if (!model_ckey_first_integer(&type, descending, ckey, &integer))
+            return false;
+        base_put_be64(p, (uint64_t)integer);
+        p += sizeof integer;
+        values[*row] = base_slice(p - len, len);
+    }
+    return true;
+}
+
 static int decode_clustering(struct model_vectors *v, const struct model_column *column,
                              struct model_vector *out)
 {
     base_buf_reset(&out->scratch);
-    BASE_TRY(base_buf_reserve(&out->scratch, 1)); /* an empty value must not look like null */
+    /* The buffer is never without memory, because an empty value must not look like null. */
+    BASE_TRY(base_buf_reserve(&out->scratch, (v->count + 1) * sizeof(int64_t)));
+    if (column->position == 0 && decode_first_integers(v, column, out))
+        return BASE_OK;
+
     for (uint32_t i = 0; i < v->count; i++) {
         const size_t start = out->scratch.len;
         const struct model_entry *entry = v->span.count ? v->span.rows[v->rows[i]] : NULL;
@@ -104,14 +123,31 @@ static int decode_clustering(struct model_vectors *v, const struct model_column 
     return BASE_OK;
 }
 
+/* Returns true if the reader is known to use more than one regular column of every row. */
+static bool needs_several_cells(const struct model_vectors *v)
+{
+    const struct model_read *cmd = v->reader->cmd;
+    size_t count = cmd->column_count;
+    if (cmd->row_limit == UINT64_MAX || cmd->filter_count)
+        return false;
+
+    for (size_t i = 0; i < cmd->column_count; i++)
+        for (size_t k = 0; k < v->table->partition_key_count + v->table->clustering_count; k++)
+            count -= v->table->columns[k].id == cmd->columns[i];
+    return count > 1;
+}
+
 /* Decodes a regular column of a batch without a block. Reaching a cell means passing those before
- * it, so all columns are decoded together as soon as a second one is needed. */
+ * it, so all columns are decoded together as soon as a second one is needed. A reader with a row limit has
+ * no filters of its own, and so needs all the columns that it has requested. */
 static int decode_cells(struct model_vectors *v, uint32_t id, struct base_slice *out)
 {
     const size_t count = v->batch.end, column_size = count * sizeof *out;
-    if (!v->has_decoded_cells) {
-        v->has_decoded_cells = true;
+    if (!v->has_decoded_cells)
         base_buf_reset(&v->cells);
+    const bool is_alone = !v->has_decoded_cells && !needs_several_cells(v);
+    v->has_decoded_cells = true;
+    if (is_alone) {
         model_simple_get_values(v->batch.rows, count, id, 1, out);
         return BASE_OK;
     }

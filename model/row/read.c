@@ -186,8 +186,6 @@ static int prepare_filter(const struct model_rows *rows, const struct model_filt
 
 static void free_filters(struct model_rows *rows)
 {
-    if (!rows->filters)
-        return;
     for (size_t i = 0; i < rows->cmd->filter_count && rows->filters[i].filter; i++) {
         struct model_rows_filter *f = &rows->filters[i];
         base_buf_fini(&f->path);
@@ -499,19 +497,27 @@ bool model_read_project(struct model_read *cmd, const struct model_table *table,
 void model_rows_open(struct model_rows *rows, const struct model_read *cmd,
                      const struct model_table *table, struct model_source *merged)
 {
-    *rows = (struct model_rows){.cmd = cmd,
-                                .table = table,
-                                .source = merged,
-                                .rows_left = cmd->row_limit,
-                                .batch_wait = cmd->row_limit == UINT64_MAX ? BATCH_FIRST_WAIT
-                                                                           : BATCH_LIMITED_WAIT,
-                                .span_wait = SPAN_FIRST_WAIT,
-                                .span_rows_max = SPAN_FIRST_ROWS,
-                                .batch_backoff = BATCH_FIRST_BACKOFF,
-                                .batch_rows_max = BATCH_FIRST_ROWS};
-    base_buf_init(&rows->scratch, SCRATCH_LEN_MAX);
-    base_buf_init(&rows->last, SCRATCH_LEN_MAX);
-    base_buf_init(&rows->last_static, SCRATCH_LEN_MAX);
+    /* Each member is set once, because clearing the whole struct first costs twice as much. */
+    rows->cmd = cmd;
+    rows->table = table;
+    rows->source = merged;
+    rows->partition = (struct model_partition){0};
+    rows->rows_left = cmd->row_limit;
+    rows->partition_rows_left = rows->partition_rows_seen = rows->size_bytes = 0;
+    rows->in_partition = rows->stopped = rows->more = rows->holds = false;
+    rows->filters = NULL;
+    rows->scratch = rows->last = rows->last_static = (struct base_buf){.len_max = SCRATCH_LEN_MAX};
+
+    /* A reader that has announced how many rows it needs gets them in one batch. */
+    const bool is_limited = cmd->row_limit != UINT64_MAX;
+    rows->batch_wait = is_limited ? BATCH_LIMITED_WAIT : BATCH_FIRST_WAIT;
+    rows->batch_backoff = BATCH_FIRST_BACKOFF;
+    rows->batch_rows_max = is_limited ? BATCH_FIRST_ROWS * BATCH_GROWTH : BATCH_FIRST_ROWS;
+
+    rows->span = NULL;
+    rows->span_wait = SPAN_FIRST_WAIT;
+    rows->span_backoff = 0;
+    rows->span_rows_max = SPAN_FIRST_ROWS;
 }
 
 void model_rows_feed_page(struct model_rows *rows, struct model_source *merged, bool more)
@@ -750,12 +756,13 @@ int model_rows_test_value(struct model_rows *rows, size_t index, struct base_sli
 
 void model_rows_close(struct model_rows *rows)
 {
-    free_filters(rows);
+    if (rows->filters)
+        free_filters(rows);
     model_source_close(rows->source);
-    base_buf_fini(&rows->scratch);
-    base_buf_fini(&rows->last);
-    base_buf_fini(&rows->last_static);
-    *rows = (struct model_rows){0};
+    rows->source = NULL;
+    base_buf_free_if_large(&rows->scratch, 0);
+    base_buf_free_if_large(&rows->last, 0);
+    base_buf_free_if_large(&rows->last_static, 0);
 }
 
 /* Filtering source. */

@@ -50,14 +50,19 @@ static inline uint64_t mix2(uint64_t k)
     return rotl(k * C2, 33) * C1;
 }
 
-/* Combines up to 8 tail bytes in little-endian order. Each is sign-extended before it is shifted
- * and XORed in. */
+/* Combines 1 to 8 tail bytes in little-endian order. Each is sign-extended before it is shifted and
+ * XORed in, so a byte of the result is inverted if an odd number of lower ones are negative. */
 static inline uint64_t load_signed_tail(const uint8_t *p, size_t n)
 {
-    uint64_t k = 0;
-    for (size_t i = 0; i < n; i++)
-        k ^= (uint64_t)(int64_t)(int8_t)p[i] << (8 * i);
-    return k;
+    uint64_t k;
+    if (n >= 4)
+        k = base_get_le32(p) | (uint64_t)base_get_le32(p + n - 4) << (8 * (n - 4));
+    else
+        k = p[0] | (uint64_t)p[n / 2] << (8 * (n / 2)) | (uint64_t)p[n - 1] << (8 * (n - 1));
+
+    const uint64_t ones = UINT64_C(0x0101010101010101);
+    const uint64_t negative_below = (k >> 7 & ones) * (ones << 8);
+    return k ^ (negative_below & ones) * 0xFF;
 }
 
 int64_t model_token(struct base_slice pk)

@@ -37,8 +37,15 @@ static int blob_from_text(const struct modeli_kind *kind, struct base_slice text
 uint8_t *modeli_escape(uint8_t *p, struct base_slice value)
 {
     const uint8_t *from = value.data, *end = from + value.len;
+    /* An integer is mostly zeros, which need no search. The terminator leaves room for p[1]. */
+    for (; value.len <= sizeof(uint64_t) && from < end; from++) {
+        p[0] = *from;
+        p[1] = 0xFF;
+        p += *from ? 1 : 2;
+    }
+
     while (from < end) {
-        if (*from == 0) { /* an integer is mostly zeros, which need no search */
+        if (*from == 0) {
             *p++ = 0x00;
             *p++ = 0xFF;
             from++;

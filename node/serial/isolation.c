@@ -61,7 +61,7 @@ static bool has_id(const struct id_list *list, struct base_uuid id)
     return find_id(list, id) < list->count;
 }
 
-static int add_id(struct id_list *list, struct base_uuid id)
+static inline int add_id(struct id_list *list, struct base_uuid id)
 {
     if (list->count == list->cap)
         BASE_TRY(base_array_reserve((void **)&list->all, &list->cap, list->count + 1,
@@ -76,11 +76,9 @@ static struct base_uuid get_source_table(const struct model_table *table)
     return table->view ? table->view->table_id : table->id;
 }
 
-static int ensure_isolation(struct node_session *session, struct base_err *err)
+__attribute__((noinline)) static int new_isolation(struct node_session *session,
+                                                   struct base_err *err)
 {
-    if (BASE_LIKELY(session->serial.isolation != NULL))
-        return BASE_OK;
-
     struct nodei_isolation *isolation = calloc(1, sizeof *isolation);
     if (!isolation)
         return base_err_no_memory(err, "read");
@@ -90,8 +88,13 @@ static int ensure_isolation(struct node_session *session, struct base_err *err)
     return BASE_OK;
 }
 
+static inline int ensure_isolation(struct node_session *session, struct base_err *err)
+{
+    return BASE_LIKELY(session->serial.isolation != NULL) ? BASE_OK : new_isolation(session, err);
+}
+
 /* Has the store's owner do what `flags` and the flags of the state request. */
-static int update_owner(struct node_session *session, unsigned flags, struct base_err *err)
+static inline int update_owner(struct node_session *session, unsigned flags, struct base_err *err)
 {
     session->serial.txn_state->flags |= flags;
     for (;;) {
@@ -107,7 +110,8 @@ static int update_owner(struct node_session *session, unsigned flags, struct bas
 
 /* Returns how the next read takes part in the session's transaction. A session without a tracker
  * records only the reads of its holds and of its conditional inserts. */
-static enum node_isolation choose_isolation(struct node_session *session, bool is_existence_test)
+static inline enum node_isolation choose_isolation(struct node_session *session,
+                                                   bool is_existence_test)
 {
     const bool is_held = session->serial.isolation && session->serial.isolation->holds.count;
     const enum node_isolation chosen =
@@ -121,13 +125,15 @@ static enum node_isolation choose_isolation(struct node_session *session, bool i
 
 /* Beginning and ending. */
 
-static void start(struct node_session *session)
+static inline void start(struct node_session *session)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
     BASE_ASSERT(!session->serial.txn_state); /* invariant 1 */
-    isolation->state = (struct nodei_txn_state){.id = isolation->state.id,
-                                                .serial = isolation->state.serial + 1,
-                                                .now_s = node_now_s(session->node)};
+    isolation->state =
+        (struct nodei_txn_state){.id = isolation->state.id,
+                                 .serial = isolation->state.serial + 1,
+                                 .now_s = node_now_s(session->node),
+                                 .snapshot_number = isolation->state.snapshot_number + 1};
     isolation->expires_s = INT64_MAX;
     isolation->serves_txn = false;
     session->serial.txn_state = &isolation->state;
@@ -136,12 +142,13 @@ static void start(struct node_session *session)
 
 static void release_schema(struct nodei_isolation *isolation)
 {
-    model_schema_release(isolation->schema);
+    if (isolation->schema)
+        model_schema_release(isolation->schema);
     isolation->schema = NULL;
 }
 
 /* Empties the session's state, after the owner has discarded its own. */
-static void forget(struct node_session *session)
+static inline void forget(struct node_session *session)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
     base_buf_free_if_large(&isolation->reads, NODEI_KEEP_BYTES);
@@ -290,8 +297,8 @@ void nodei_isolation_fini(struct node_session *session)
 /* Reading. */
 
 /* Adds a read to the read set, as a whole table if `cmd` is NULL. */
-static int record_read(struct node_session *session, struct base_uuid table_id,
-                       const struct model_read *cmd)
+static inline int record_read(struct node_session *session, struct base_uuid table_id,
+                              const struct model_read *cmd)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
     isolation->state.validated_len = isolation->reads.len;
@@ -307,8 +314,9 @@ static int record_read(struct node_session *session, struct base_uuid table_id,
 }
 
 /* Asks for the lock of a read unless the transaction has it. `pkey` is empty for a whole table. */
-static int request_lock(struct node_session *session, enum node_isolation chosen,
-                        struct base_uuid table_id, struct base_slice pkey)
+__attribute__((noinline)) static int request_lock(struct node_session *session,
+                                                  enum node_isolation chosen,
+                                                  struct base_uuid table_id, struct base_slice pkey)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
     struct nodei_txn_state *state = &isolation->state;

@@ -1,5 +1,5 @@
 /* What a reader needs in order to keep the results of remote reads, or to open reads before it
- * knows that it needs them (docs/decisions/0138). All functions run on the session's thread. */
+ * knows that it needs them (docs/decisions/0138), or to repeat a local read for other keys. All functions run on the session's thread. */
 #ifndef NODE_SESSION_REUSE_H
 #define NODE_SESSION_REUSE_H
 
@@ -32,5 +32,16 @@ bool node_read_peek(struct node_read *read, node_peek_fn *visit, void *ctx);
 /* Says that nothing will depend on `row`, which the read has just returned, so that a commit need
  * not be able to check it. */
 void node_read_reject_row(struct node_read *read, const struct model_live_row *row);
+
+/* Returns true if the open read has `keeps_pins`, and reads one partition of the session's snapshot
+ * in this process's store, without filters or buffered writes. The caller may then leave it open
+ * for node_read_move(), and overwrite the keys of its command meanwhile. */
+bool node_read_is_pinned(const struct node_read *read);
+/* Has the effect of closing such a read and opening it with node_read_open_with_trail(), but keeps
+ * what the store has pinned if the snapshot is still the same. `cmd` may differ from the previous
+ * command only in its key, slices, direction, row limit, filters and hints. The read is closed
+ * after a failure. */
+BASE_MUST int node_read_move(struct node_read *read, const struct model_read *cmd, int consistency,
+                             struct node_trail **trail, struct base_err *err);
 
 #endif

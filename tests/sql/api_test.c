@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -130,6 +131,197 @@ TEST(test_cursor_survives_transactions)
         ck_assert_int_le(sqlite3_column_int(scan, 0), 1001);
     sqlite3_finalize(scan);
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a = 'x'"), 1001);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+/* Creates the table k with the rows (1, 10) to (9, 90), and returns a join that looks them up in
+ * that order. It has returned the first three, so that its read is being moved from key to key. */
+static sqlite3_stmt *begin_lookups(sqlite3 *db, const char *sql)
+{
+    run(db, "CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', id INT PRIMARY KEY, n INT);"
+            "CREATE TABLE ids(id INTEGER PRIMARY KEY);"
+            "INSERT INTO ids VALUES (1), (2), (3), (4), (5), (6), (7), (8), (9);"
+            "INSERT INTO k SELECT id, 10 * id FROM ids");
+    sqlite3_stmt *join = prepare(db, sql);
+    for (int i = 1; i <= 3; i++) {
+        ck_assert_int_eq(sqlite3_step(join), SQLITE_ROW);
+        ck_assert_int_eq(sqlite3_column_int(join, 0), 10 * i);
+    }
+    return join;
+}
+
+static int step_to_number(sqlite3_stmt *statement)
+{
+    ck_assert_int_eq(sqlite3_step(statement), SQLITE_ROW);
+    return sqlite3_column_int(statement, 0);
+}
+
+#define JOIN "SELECT n FROM ids CROSS JOIN k ON k.id = ids.id"
+#define SUBQUERY "SELECT (SELECT n FROM k WHERE k.id = ids.id) FROM ids"
+
+/* The lookups see the connection's own writes at once, and no others. */
+static void check_lookups_beside_writes(const char *sql)
+{
+    sqlite3 *db = open_database();
+    sqlite3_stmt *join = begin_lookups(db, sql);
+    run(db, "UPDATE k SET n = 41 WHERE id = 4");
+    ck_assert_int_eq(step_to_number(join), 41);
+    ck_assert_int_eq(step_to_number(join), 50);
+
+    run(db, "BEGIN; UPDATE k SET n = 61 WHERE id = 6; UPDATE k SET n = 71 WHERE id = 7");
+    ck_assert_int_eq(step_to_number(join), 61);
+    run(db, "COMMIT");
+    ck_assert_int_eq(step_to_number(join), 71);
+
+    sqlite3 *other = open_database();
+    run(other, "SELECT ringlet_cql('UPDATE lab.k SET n = 81 WHERE id = 8')");
+    run(other, "SELECT ringlet_nodetool('flush'); SELECT ringlet_nodetool('compact')");
+    ck_assert_int_eq(step_to_number(join), 80);
+    sqlite3_reset(join);
+    for (int i = 1; i < 8; i++)
+        (void)step_to_number(join);
+    ck_assert_int_eq(step_to_number(join), 81);
+
+    sqlite3_finalize(join);
+    ck_assert_int_eq(sqlite3_close(other), SQLITE_OK);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+TEST(test_lookups_of_a_join_beside_writes)
+{
+    check_lookups_beside_writes(JOIN);
+}
+
+TEST(test_lookups_of_a_subquery_beside_writes)
+{
+    check_lookups_beside_writes(SUBQUERY);
+}
+
+/* A lookup that moves a read is recorded like any other, so a later write depends on it. */
+TEST(test_moved_lookups_are_validated)
+{
+    sqlite3 *db = open_database(), *other = open_database();
+    sqlite3_stmt *join = begin_lookups(db, JOIN);
+    run(db, "BEGIN");
+    for (int i = 4; i <= 9; i++)
+        ck_assert_int_eq(step_to_number(join), 10 * i);
+    sqlite3_finalize(join);
+
+    run(other, "SELECT ringlet_cql('UPDATE lab.k SET n = 0 WHERE id = 8')");
+    const int rc = sqlite3_exec(db, "UPDATE k SET n = 0 WHERE id = 1; COMMIT", NULL, NULL, NULL);
+    ck_assert_int_eq(rc, SQLITE_BUSY);
+    ck_assert_int_eq(number(other, "SELECT n FROM k WHERE id = 1"), 10);
+    ck_assert_int_eq(sqlite3_close(other), SQLITE_OK);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+TEST(test_lookups_across_schema_changes)
+{
+    sqlite3 *db = open_database(), *other = open_database();
+    sqlite3_stmt *join = begin_lookups(db, JOIN);
+    run(other, "SELECT ringlet_cql('ALTER TABLE lab.k ADD a text')");
+    for (int i = 4; i <= 6; i++)
+        ck_assert_int_eq(step_to_number(join), 10 * i);
+
+    run(other, "SELECT ringlet_cql('TRUNCATE lab.k')");
+    ck_assert_int_ne(sqlite3_step(join), SQLITE_ROW);
+    ck_assert_ptr_nonnull(strstr(sqlite3_errmsg(db), "while it was being read"));
+    sqlite3_reset(join);
+    ck_assert_int_eq(sqlite3_step(join), SQLITE_DONE);
+
+    sqlite3_finalize(join);
+    ck_assert_int_eq(sqlite3_close(other), SQLITE_OK);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+/* The child has no use of its parent's store. It may fail, or read through the parent. */
+TEST(test_lookups_across_a_fork)
+{
+    sqlite3 *db = open_database();
+    sqlite3_stmt *join = begin_lookups(db, JOIN);
+    const pid_t child = fork();
+    if (child == 0) {
+        int rc, n = 40;
+        while ((rc = sqlite3_step(join)) == SQLITE_ROW && sqlite3_column_int(join, 0) == n)
+            n += 10;
+        _exit(rc == SQLITE_ROW || (rc == SQLITE_DONE && n != 100));
+    }
+
+    int status;
+    ck_assert_int_eq(waitpid(child, &status, 0), child);
+    ck_assert_int_eq(status, 0);
+    for (int i = 4; i <= 9; i++)
+        ck_assert_int_eq(step_to_number(join), 10 * i);
+    sqlite3_finalize(join);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+/* The table's spare cursor serves each of these statements in turn. Those that are prepared anew
+ * probably get the address of the previous one's plan. */
+TEST(test_plans_share_a_cursor)
+{
+    static const struct {
+        const char *sql;
+        int result;
+    } queries[] = {
+        {"SELECT c FROM r WHERE a = 'x' AND c = 7", 7},
+        {"SELECT c FROM r WHERE a = 'x' AND c > 7 LIMIT 1", 8},
+        {"SELECT c FROM r WHERE a = 'x' AND c < 7 ORDER BY c DESC LIMIT 1", 6},
+        {"SELECT min(c) FROM r WHERE a = 'x'", 0},
+        {"SELECT max(c) FROM r WHERE a IN ('x', 'y')", 999},
+        {"SELECT c FROM r WHERE a = 'x' AND v = 'value 5'", 5},
+        {"SELECT count(*) FROM r WHERE a = 'x' AND v IN ('value 5', 'value 6')", 2},
+        {"SELECT count(*) FROM r WHERE allow_filtering = 1", 1000},
+        {"SELECT count(v) FROM r WHERE (a = 'x' AND c = 1) OR (a = 'x' AND c > 997)", 3},
+    };
+    enum { COUNT = sizeof queries / sizeof queries[0] };
+    sqlite3 *db = open_database();
+    sqlite3_stmt *statements[COUNT];
+    for (int i = 0; i < COUNT; i++)
+        ck_assert_int_eq(number(db, queries[i].sql), queries[i].result);
+    for (int i = 0; i < COUNT; i++)
+        statements[i] = prepare(db, queries[i].sql);
+
+    for (int pair = 0; pair < 2 * COUNT * COUNT; pair++) {
+        const int i = pair % 2 ? pair / 2 % COUNT : pair / 2 / COUNT;
+        if (pair == COUNT * COUNT)
+            run(db, "SELECT ringlet_cql('ALTER TABLE lab.r ADD b int')");
+        ck_assert_int_eq(step_to_number(statements[i]), queries[i].result);
+        sqlite3_reset(statements[i]);
+    }
+
+    for (int i = 0; i < COUNT; i++)
+        sqlite3_finalize(statements[i]);
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+/* Texts are passed to SQLite with a final NUL instead of a length, unless they contain one. */
+TEST(test_texts_keep_their_bytes)
+{
+    sqlite3 *db = open_database();
+    run(db, "CREATE TABLE texts(c INTEGER PRIMARY KEY, v TEXT);"
+            "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 1030),"
+            "lengths AS (SELECT i FROM n WHERE i < 36 OR i > 1019),"
+            "marks(m) AS (VALUES (''), (char(0)), (char(233)), (char(1)), (char(127))) "
+            "INSERT INTO texts(v) SELECT substr(hex(zeroblob(600)), 1, b.i) || m || "
+            "substr(hex(zeroblob(600)), 1, a.i - b.i) FROM lengths a, lengths b, marks "
+            "WHERE b.i <= a.i;"
+            "INSERT INTO r SELECT 't', c, v FROM texts;"
+            "INSERT INTO r SELECT 'k' || char(0) || 'ey', c, '' FROM texts");
+    const int64_t count = number(db, "SELECT count(*) FROM texts");
+
+    for (int is_flushed = 0; is_flushed < 2; is_flushed++) {
+        ck_assert_int_eq(number(db, "SELECT sum(hex(r.v) = hex(t.v) AND typeof(r.v) = 'text') "
+                                    "FROM r CROSS JOIN texts t ON t.c = r.c WHERE a = 't'"),
+                         count);
+        ck_assert_int_eq(number(db, "SELECT sum(hex(r.v) = hex(t.v)) FROM texts t "
+                                    "CROSS JOIN r ON a = 't' AND r.c = t.c"),
+                         count);
+        ck_assert_int_eq(number(db, "SELECT sum(hex(a) = '6B006579') FROM r "
+                                    "WHERE a = CAST(x'6B006579' AS TEXT)"),
+                         count);
+        run(db, "SELECT ringlet_nodetool('flush')");
+    }
     ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
 }
 

@@ -2,6 +2,7 @@
  * is chosen once for a binding. The general paths are not inlined, so that the others stay short. */
 #include "vtab/search/search.h"
 
+#include "base/json.h"
 #include "model/row/cell_times.h"
 
 #define TERMINATED_TEXT_MAX 1023 /* bytes of a text that is passed to SQLite with a final NUL */

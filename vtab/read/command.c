@@ -32,7 +32,8 @@ void vtabi_command_prepare(struct cursor *c)
 /* Returns true if the cursor seems to read a range of rows for a DELETE. */
 static bool is_range_of_delete(const struct cursor *c)
 {
-    return c->table->joined && c->execution.filter_calls == 1 && c->plan.kind == VTABI_PLAN_PARTITION &&
+    return c->table->joined && c->execution.filter_calls == 1 &&
+           c->plan.kind == VTABI_PLAN_PARTITION &&
            c->plan.prefix_count < c->binding->table->clustering_count && !c->plan.limit &&
            vtabi_is_running(c->table->host->db, "DELETE");
 }
@@ -119,8 +120,8 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 
     /* A ranked read may take filters out of its command, and a remote result may be reused. */
     for (size_t i = 0; i < count; i++)
-        filters->all[i].is_applied &= !c->run.is_remote && c->run.has_snapshot &&
-                                      !c->plan.order_count && !c->plan.is_search;
+        filters->all[i].is_applied &=
+            !c->run.is_remote && c->run.has_snapshot && !c->plan.order_count && !c->plan.is_search;
 
     /* After a write in the transaction, each value's read could be a scan of its own. */
     const struct vtabi_link *link = c->link;
@@ -133,10 +134,10 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 }
 
 /* Converts the filters, whose operands start at argv[first]. */
-__attribute__((noinline)) static int read_filters(struct cursor *c, sqlite3_value **argv, size_t first, struct base_err *err)
+__attribute__((noinline)) static int read_filters(struct cursor *c, sqlite3_value **argv,
+                                                  size_t first, struct base_err *err)
 {
-    BASE_TRY(
-        vtabi_filters_build(c->table, c->binding, &c->plan, argv, first, &c->filters, err));
+    BASE_TRY(vtabi_filters_build(c->table, c->binding, &c->plan, argv, first, &c->filters, err));
 
     for (size_t i = 0; i < c->plan.filter_count; i++) {
         struct vtabi_filter *filter = &c->filters->all[i];

@@ -121,7 +121,7 @@ int vtabi_cursor_prepare(struct cursor *c, int argc, sqlite3_value **argv, struc
 
 /* Opening and closing. */
 
-BASE_COLD static struct vtabi_handle *new_handle(struct vtabi_table *table)
+__attribute__((cold, noinline)) static struct vtabi_handle *new_handle(struct vtabi_table *table)
 {
     struct vtabi_handle *handle = sqlite3_malloc64(sizeof *handle);
     struct cursor *c = sqlite3_malloc64(sizeof *c);
@@ -289,7 +289,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
 /* Preparing. */
 
 /* Switches the cursor to the table's present binding. */
-BASE_COLD static int change_binding(struct cursor *c, struct base_err *err)
+__attribute__((cold, noinline)) static int change_binding(struct cursor *c, struct base_err *err)
 {
     if ((c->execution.has_hit || c->execution.has_miss) && c->binding)
         BASE_TRY(node_check_table_intact(c->link->node, c->binding->table,
@@ -342,11 +342,10 @@ static int fail_stale_plan(const struct cursor *c, struct base_err *err)
     struct vtabi_host *host = c->table->host;
     host->has_stale_plans = true;
     vtabi_host_expire_plans(host);
-    return base_err_set(err, BASE_E_STALE,
-                        "%s: the table %s when this statement was prepared; %s it again",
-                        c->table->name,
-                        c->plan.key_layout ? "had a different primary key" : "was not available",
-                        host->has_stale_plans ? "prepare" : "run");
+    return base_err_set(
+        err, BASE_E_STALE, "%s: the table %s when this statement was prepared; %s it again",
+        c->table->name, c->plan.key_layout ? "had a different primary key" : "was not available",
+        host->has_stale_plans ? "prepare" : "run");
 }
 
 /* Checks that the plan fits the table's present key and can run, and prepares its command. */
@@ -445,7 +444,7 @@ static int remove_limit(struct cursor *c, struct base_err *err)
 
 /* Goes on after the expected rows. The read of a minimum ends there, unless its first value is
  * NULL, as an empty value is. */
-BASE_COLD static int pass_limit(struct cursor *c, struct base_err *err)
+__attribute__((cold, noinline)) static int pass_limit(struct cursor *c, struct base_err *err)
 {
     if (!c->run.stops_at_minimum)
         return remove_limit(c, err);
@@ -527,7 +526,8 @@ __attribute__((always_inline)) static inline int advance(struct cursor *c, struc
 
 /* Reports the failure of a read. A timeout leaves nothing in doubt, except in unlogged mode, where
  * a read first sends the buffered writes. */
-BASE_COLD static int report_read_error(struct cursor *failed, int rc, const struct base_err *err)
+__attribute__((cold, noinline)) static int report_read_error(struct cursor *failed, int rc,
+                                                             const struct base_err *err)
 {
     struct vtabi_table *table = failed->table;
     failed->run.eof = true;

@@ -6,6 +6,7 @@
 #ifndef VTAB_READ_CURSOR_H
 #define VTAB_READ_CURSOR_H
 
+#include "node/session/reuse.h"
 #include "vtab/read/read.h"
 #include "vtab/sqlite/statement.h"
 

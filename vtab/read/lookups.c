@@ -142,7 +142,8 @@ uint64_t vtabi_lookups_get_arrival(const struct cursor *c)
 static bool is_after_outer_row(const struct cursor *c, uint64_t requested_at)
 {
     const uint64_t source = c->lookups->forecast.source_plan_id;
-    for (const struct cursor *o = c->link->host->cursors; o && !c->run.has_snapshot; o = o->next_open)
+    for (const struct cursor *o = c->link->host->cursors; o && !c->run.has_snapshot;
+         o = o->next_open)
         if (vtabi_cursor_may_drive(o, c) && o->link == c->link &&
             (!source || o->plan.id == source) && vtabi_lookups_get_arrival(o) > requested_at)
             return false;
@@ -403,7 +404,8 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
         guess[i] = argv[i];
     for (size_t at = f->position;
          l->count < size && vtabi_forecast_next(f, c->link->host, &at, guess);)
-        if (vtabi_cursor_prepare(c, argc, guess, err) == BASE_OK && c->run.consistency == consistency)
+        if (vtabi_cursor_prepare(c, argc, guess, err) == BASE_OK &&
+            c->run.consistency == consistency)
             add_commands(c);
     base_err_clear(err);
     BASE_TRY(vtabi_cursor_prepare(c, argc, argv, err));

@@ -11,7 +11,8 @@
 /* Returns true if `outer` is another cursor of the statement, and is positioned on a row. */
 static inline bool vtabi_cursor_may_drive(const struct cursor *outer, const struct cursor *c)
 {
-    return outer != c && !outer->run.eof && outer->plan.statement_number == c->plan.statement_number;
+    return outer != c && !outer->run.eof &&
+           outer->plan.statement_number == c->plan.statement_number;
 }
 
 /* lookups.c */

@@ -27,17 +27,16 @@ int vtabi_part_open(struct cursor *c, struct part_read *part, struct node_read *
     part->is_unread = true;
     part->passed_count = 0;
 
-    if (pinned) {
-        if (!c->run.uses_lookups && node_read_can_move(pinned, &part->cmd)) {
-            const int rc = node_read_move(part->read = pinned, &part->cmd, c->run.consistency,
-                                          &c->execution.trail, err);
-            if (rc != BASE_OK)
-                vtabi_link_release_read(c->link, pinned);
-            return rc;
-        }
-        vtabi_link_release_read(c->link, pinned);
+    if (pinned && !c->run.uses_lookups) {
+        const int rc = node_read_move(part->read = pinned, &part->cmd, c->run.consistency,
+                                      &c->execution.trail, err);
+        if (rc != BASE_OK)
+            vtabi_link_release_read(c->link, pinned);
+        return rc;
     }
 
+    if (pinned)
+        vtabi_link_release_read(c->link, pinned);
     if (c->run.uses_lookups)
         return vtabi_lookups_open(c, part, err);
     return vtabi_cursor_open_read(c, &part->cmd, &part->read, err);
@@ -91,8 +90,8 @@ static int check_table_intact(const struct cursor *c, struct base_err *err)
 static int check_other_cursors(struct cursor *c, struct base_err *err)
 {
     for (const struct cursor *o = c->table->host->cursors; o; o = o->next_open) {
-        if (o == c || !(o->execution.has_hit || o->execution.has_miss) || !o->binding || o->link != c->link ||
-            o->plan.statement_number != c->plan.statement_number)
+        if (o == c || !(o->execution.has_hit || o->execution.has_miss) || !o->binding ||
+            o->link != c->link || o->plan.statement_number != c->plan.statement_number)
             continue;
         c->execution.has_hit |= o->execution.has_hit && o->binding->table == c->binding->table;
         BASE_TRY(check_table_intact(o, err));
@@ -109,7 +108,8 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
     c->execution.has_hit |= is_hit;
     c->execution.has_miss |= !is_hit;
     c->execution.is_miss_unconfirmed |=
-        !is_hit && (!c->run.uses_lookups || vtabi_lookups_get_arrival(c) > c->execution.confirmed_at);
+        !is_hit &&
+        (!c->run.uses_lookups || vtabi_lookups_get_arrival(c) > c->execution.confirmed_at);
     if (c->run.has_snapshot &&
         node_txn_get_protection(c->link->session, c->binding->table) == NODE_PROTECT_RECORD)
         return base_err_set(err, BASE_E_CONFLICT,

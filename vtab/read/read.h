@@ -7,6 +7,7 @@
 #include "model/row/times.h"
 #include "vtab/plan/terms.h"
 
+struct vtabi_handle;
 struct vtabi_row;
 
 /* filter.c: terms that are not part of the key lookup and that the cursor evaluates on each row. */

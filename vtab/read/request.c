@@ -85,8 +85,9 @@ static int add_row_key(struct vtabi_request *request, bool is_hex, sqlite3_value
     return add_part(request, at, pkey_len);
 }
 
-__attribute__((noinline)) static int build_row_keys(struct vtabi_request *request, const struct vtabi_plan *plan,
-                          sqlite3_value *in, struct base_err *err)
+__attribute__((noinline)) static int build_row_keys(struct vtabi_request *request,
+                                                    const struct vtabi_plan *plan,
+                                                    sqlite3_value *in, struct base_err *err)
 {
     int rc = BASE_OK;
     if (!plan->in) {
@@ -501,9 +502,11 @@ static int put_prefix(struct vtabi_request *request, const struct model_table *s
 
 /* Builds one slice between the bounds for each combination of the clustering prefix's values, or
  * only for request->tuple if the request has no products. */
-__attribute__((noinline)) static int build_slices(struct vtabi_request *request, const struct model_table *schema,
-                        const struct vtabi_plan *plan, const struct bound *lower,
-                        const struct bound *upper, struct base_err *err)
+__attribute__((noinline)) static int build_slices(struct vtabi_request *request,
+                                                  const struct model_table *schema,
+                                                  const struct vtabi_plan *plan,
+                                                  const struct bound *lower,
+                                                  const struct bound *upper, struct base_err *err)
 {
     size_t first = schema->partition_key_count, n = plan->prefix_count, count = 0, cap = 0;
     bool is_full_key = n == schema->clustering_count;
@@ -547,10 +550,12 @@ __attribute__((noinline)) static int build_slices(struct vtabi_request *request,
 
 /* Building the request. */
 
-__attribute__((noinline)) static int convert_bounds(struct vtabi_request *request, const struct vtabi_plan *plan,
-                          const struct model_table *schema, sqlite3_value **argv, int *used,
-                          struct bound *lower, struct bound *upper, bool *matches_nothing,
-                          struct base_err *err)
+__attribute__((noinline)) static int convert_bounds(struct vtabi_request *request,
+                                                    const struct vtabi_plan *plan,
+                                                    const struct model_table *schema,
+                                                    sqlite3_value **argv, int *used,
+                                                    struct bound *lower, struct bound *upper,
+                                                    bool *matches_nothing, struct base_err *err)
 {
     base_buf_reset(lower->bytes);
     base_buf_reset(upper->bytes);

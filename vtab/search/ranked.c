@@ -105,9 +105,8 @@ enum vtabi_match vtabi_match_extreme_of_plan(const struct cursor *c)
 
     const struct base_slice alias = vtabi_get_declaration(c->table, column)->written_name;
     const char *function = plan->may_be_minimum ? "min" : "max";
-    enum vtabi_match match =
-        vtabi_match_aggregate(host->db, function, alias.len ? alias : column->name,
-                              c->table->name, plan->exact_count);
+    enum vtabi_match match = vtabi_match_aggregate(
+        host->db, function, alias.len ? alias : column->name, c->table->name, plan->exact_count);
 
     /* An application's function may need every row. A statement keeps the function with which it
      * was compiled, so one check holds for the life of the plan. */
@@ -144,8 +143,7 @@ static bool may_rows_move(const struct cursor *c)
 static uint64_t guess_wanted_rows(const struct cursor *c)
 {
     const struct vtabi_plan *plan = &c->plan;
-    const struct vtabi_limit_guess guess =
-        vtabi_guess_limit(c->table->host->db, c->table->name);
+    const struct vtabi_limit_guess guess = vtabi_guess_limit(c->table->host->db, c->table->name);
     const bool may_filter =
         get_history(c)->has_read_past_first_row ||
         guess.condition_count > plan->filter_count + plan->has_allow_filtering + plan->consistency;
@@ -401,8 +399,9 @@ static int read_round_with_lookup(struct cursor *c, struct base_err *err)
 
     /* In a cluster's transaction, the other rows of a probe could fail the COMMIT. */
     if (!c->cmd.rank || c->run.uses_lookups ||
-        (!c->run.has_snapshot && (!sqlite3_get_autocommit(c->table->host->db) ||
-                              c->link->joined_count || c->binding->table->options.transactional)))
+        (!c->run.has_snapshot &&
+         (!sqlite3_get_autocommit(c->table->host->db) || c->link->joined_count ||
+          c->binding->table->options.transactional)))
         return look_up(c, UINT64_MAX, &is_done, err);
 
     uint64_t hash = 0;

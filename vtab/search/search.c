@@ -152,7 +152,8 @@ static int check_k(const struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = c->table;
     for (size_t i = 0; i < c->plan.filter_count; i++)
-        if (c->filters->all[i].ignored && c->filters->all[i].op != VTABI_OP_NE) /* <> is also a search term */
+        if (c->filters->all[i].ignored &&
+            c->filters->all[i].op != VTABI_OP_NE) /* <> is also a search term */
             return base_err_set(
                 err, BASE_E_INVALID,
                 "%s.%.*s: k cannot count rows under a condition that mixes types: use "
@@ -242,7 +243,8 @@ int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *e
     if (s->k)
         BASE_TRY(check_k(c, err));
 
-    c->cmd.values = c->cmd.precedes_deletion = c->cmd.takes_batches = c->run.accepts_batches = false;
+    c->cmd.values = c->cmd.precedes_deletion = c->cmd.takes_batches = c->run.accepts_batches =
+        false;
     c->run.expected_rows = UINT64_MAX;
     if (!s->rows_left)
         return BASE_OK;

@@ -90,6 +90,9 @@ struct nodei_txn_state {
     unsigned flags; /* enum nodei_txn_flag, for the current request */
     struct base_slice reads;
     size_t validated_len;
+    /* Counts the snapshots that the session has taken or given up in this process's store. It is
+     * not sent to other processes. */
+    uint64_t snapshot_number;
 };
 
 /* Locks (locks.c). */

@@ -9,19 +9,39 @@
 #include "model/type/key.h"
 #include "node/serial/conflict/conflict.h"
 
+static inline uint8_t *put_bytes(uint8_t *p, struct base_slice bytes)
+{
+    p = base_put_varint(p, bytes.len);
+    if (bytes.len)
+        memcpy(p, bytes.data, bytes.len);
+    return p + bytes.len;
+}
+
+/* Every read of a statement passes here, so the room for the entry is reserved once. */
 int nodei_read_set_append(struct base_buf *reads, struct base_uuid table_id,
                           const struct model_read *cmd, bool is_limited)
 {
-    const size_t len = reads->len;
-    base_buf_add(reads, table_id.bytes, sizeof table_id.bytes);
-    base_buf_add_bytes(reads, cmd ? cmd->pkey : (struct base_slice){0});
-    if (cmd) {
-        base_buf_add_u8(reads, cmd->reversed);
-        base_buf_add_varint(reads, is_limited && cmd->row_limit != UINT64_MAX ? cmd->row_limit : 0);
-        model_slices_put(&cmd->slices, reads);
-    }
+    const struct model_slices slices = cmd ? cmd->slices : (struct model_slices){0};
+    size_t size_max = sizeof table_id.bytes + 1;
+    if (cmd)
+        size_max += cmd->pkey.len + 3 * BASE_VARINT_LEN_MAX;
+    for (size_t i = 0; i < slices.count; i++)
+        size_max += slices.ranges[i].lo.len + slices.ranges[i].hi.len + 2 * BASE_VARINT_LEN_MAX;
+    BASE_TRY(base_buf_reserve(reads, size_max));
 
-    return base_buf_end_or_undo(reads, len);
+    uint8_t *p = reads->data + reads->len;
+    memcpy(p, table_id.bytes, sizeof table_id.bytes);
+    p = put_bytes(p + sizeof table_id.bytes, cmd ? cmd->pkey : (struct base_slice){0});
+    if (cmd) {
+        *p++ = cmd->reversed;
+        p = base_put_varint(p, is_limited && cmd->row_limit != UINT64_MAX ? cmd->row_limit : 0);
+        p = base_put_varint(p, slices.count);
+    }
+    for (size_t i = 0; i < slices.count; i++)
+        p = put_bytes(put_bytes(p, slices.ranges[i].lo), slices.ranges[i].hi);
+
+    reads->len = (size_t)(p - reads->data);
+    return BASE_OK;
 }
 
 static bool skip_selection(struct base_reader *in)

@@ -3,6 +3,7 @@
  *
  * The record may be missing although the session has read, after a change of owner or a fork. The
  * numbers of the last writes then decide alone whether its reads still hold. */
+#include <sched.h>
 #include <unistd.h>
 
 #include "lsm/read/snapshot.h"
@@ -13,6 +14,17 @@
 enum { DRAIN_POLL_US = 500, DRAIN_POLLS_MAX = 4000 };
 
 /* Records. */
+
+static inline void lock_txn(struct nodei_store_txn *txn)
+{
+    while (atomic_exchange_explicit(&txn->is_locked, true, memory_order_acquire))
+        sched_yield();
+}
+
+static inline void unlock_txn(struct nodei_store_txn *txn)
+{
+    atomic_store_explicit(&txn->is_locked, false, memory_order_release);
+}
 
 static struct nodei_store_txn *find_txn(const struct nodei_conflicts *conflicts, uint64_t id)
 {
@@ -29,7 +41,6 @@ int nodei_store_txn_attach(struct node_session *session, struct base_err *err)
     pthread_mutex_lock(&conflicts->mutex);
     struct nodei_store_txn *txn = find_txn(conflicts, session->serial.txn_state->id);
     if (!txn && (txn = calloc(1, sizeof *txn))) {
-        pthread_mutex_init(&txn->mutex, NULL);
         txn->held.txn = txn;
         txn->held.is_granted = true;
         txn->client_id = session->serial.client_id;
@@ -46,26 +57,27 @@ int nodei_store_txn_attach(struct node_session *session, struct base_err *err)
 }
 
 /* Makes `snapshot`, which may be empty, that of the transaction number `serial`. */
-static void replace_snapshot(struct nodei_store_txn *txn, uint64_t serial,
-                             struct nodei_snapshot snapshot)
+static inline void replace_snapshot(struct nodei_store_txn *txn, uint64_t serial,
+                                    struct nodei_snapshot snapshot)
 {
-    pthread_mutex_lock(&txn->mutex);
+    lock_txn(txn);
     struct lsm_read_snapshot *old = txn->snapshot.rows;
     txn->serial = serial;
     txn->snapshot = snapshot;
-    pthread_mutex_unlock(&txn->mutex);
+    unlock_txn(txn);
 
-    lsm_read_snapshot_release(old);
+    if (old)
+        lsm_read_snapshot_release(old);
 }
 
 /* Returns a new reference to the snapshot of the transaction number `serial`, or an empty one. */
 static struct nodei_snapshot get_snapshot(struct nodei_store_txn *txn, uint64_t serial)
 {
-    pthread_mutex_lock(&txn->mutex);
+    lock_txn(txn);
     const struct nodei_snapshot snapshot =
         txn->serial == serial ? txn->snapshot : (struct nodei_snapshot){0};
     (void)lsm_read_snapshot_acquire(snapshot.rows);
-    pthread_mutex_unlock(&txn->mutex);
+    unlock_txn(txn);
     return snapshot;
 }
 
@@ -78,7 +90,6 @@ static void discard_txn(struct nodei_conflicts *conflicts, struct nodei_store_tx
         return;
 
     base_hash_remove(&conflicts->txns, &txn->in_table);
-    pthread_mutex_destroy(&txn->mutex);
     free(txn);
 }
 
@@ -277,8 +288,8 @@ int nodei_store_txn_validate(struct node_session *session, struct base_err *err)
 
 /* Snapshots. */
 
-static int take_snapshot(struct node_session *session, struct nodei_snapshot *out,
-                         struct base_err *err)
+static inline int take_snapshot(struct node_session *session, struct nodei_snapshot *out,
+                                struct base_err *err)
 {
     struct node *node = session->node;
     *out = (struct nodei_snapshot){.commit_number = atomic_load(&node->conflicts->settled_number),
@@ -291,9 +302,10 @@ static int take_snapshot(struct node_session *session, struct nodei_snapshot *ou
     return rc;
 }
 
-static void install_snapshot(struct node_session *session, struct nodei_snapshot snapshot)
+static inline void install_snapshot(struct node_session *session, struct nodei_snapshot snapshot)
 {
     session->serial.txn_state->commit_number = snapshot.commit_number;
+    session->serial.txn_state->snapshot_number++;
     replace_snapshot(session->store_txn, session->serial.txn_state->serial, snapshot);
 }
 
@@ -349,7 +361,8 @@ static int advance(struct node_session *session, size_t validated_len,
                    : rc;
     }
 
-    lsm_read_snapshot_release(snapshot->rows);
+    if (snapshot->rows)
+        lsm_read_snapshot_release(snapshot->rows);
     *snapshot = next;
     (void)lsm_read_snapshot_acquire(next.rows);
     install_snapshot(session, next);
@@ -391,7 +404,8 @@ int nodei_store_txn_update(struct node_session *session, const struct model_tabl
                            struct lsm_read_snapshot **out, struct base_err *err)
 {
     struct nodei_txn_state *state = session->serial.txn_state;
-    BASE_TRY(nodei_store_txn_attach(session, err));
+    if (BASE_UNLIKELY(!session->store_txn))
+        BASE_TRY(nodei_store_txn_attach(session, err));
     if (state->flags & NODEI_TXN_UNLOCKS) {
         end_txn(session);
         return BASE_OK;
