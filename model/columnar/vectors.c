@@ -540,9 +540,6 @@ __attribute__((noinline)) static int read_row_or_batch(struct model_vectors *v,
                                                        struct model_live_row *out,
                                                        struct base_err *err)
 {
-    if (!model_vectors_supports_filters(rows->table, rows->cmd))
-        return model_rows_next(rows, out, err);
-
     while (v->count == 0) {
         BASE_TRY(model_rows_next_or_batch(rows, out, &v->batch, err));
         if (v->batch.begin == v->batch.end)
@@ -586,7 +583,7 @@ __attribute__((noinline)) static int read_with_spans(struct model_vectors *v,
                                                      struct base_err *err)
 {
     int rc;
-    if (model_rows_supports_spans(rows) && model_vectors_supports_filters(rows->table, rows->cmd))
+    if (model_rows_supports_spans(rows))
         rows->span = &v->span;
     do {
         v->span.count = 0;
@@ -602,6 +599,8 @@ int model_vectors_next(struct model_vectors *v, struct model_rows *rows, struct 
                        struct base_err *err)
 {
     v->count = v->span.count = 0;
+    if (rows->cmd->filter_count && !model_vectors_supports_filters(rows->table, rows->cmd))
+        return model_rows_next(rows, out, err);
     if (v->accepts_spans && rows->partition_rows_seen <= MODEL_NARROW_ROWS_MAX &&
         rows->source->ops->span)
         return read_with_spans(v, rows, out, err);

@@ -21,7 +21,6 @@
  * source that refuses them is asked ever less often, and rarely if it has never returned one. */
 enum {
     BATCH_FIRST_WAIT = 2,
-    BATCH_LIMITED_WAIT = 1, /* for a reader that has announced how many rows it needs */
     BATCH_FIRST_BACKOFF = 16,
     BATCH_BACKOFF_MAX = 32,
     BATCH_ROWS_MIN = 2, /* a single row does not repay the cost of setting up a batch */
@@ -336,7 +335,15 @@ static int evaluate_cells(struct model_rows_filter *f, struct base_slice encoded
     if (!model_cells_open(encoded, &it))
         return BASE_E_CORRUPT;
 
-    bool multicell = model_type_is_multicell(f->column->type);
+    /* Most cells are plain, and need no struct model_cell. */
+    const bool multicell = model_type_is_multicell(f->column->type);
+    struct model_cells ahead = it;
+    for (struct base_slice value;
+         !multicell && model_cells_next_plain(&ahead, &value) && ahead.column <= f->column->id;
+         it = ahead)
+        if (ahead.column == f->column->id)
+            return evaluate_value(f, value, holds);
+
     while ((more = model_cells_next(&it, &cell)) > 0 && cell.column <= f->column->id) {
         if (cell.column != f->column->id || !model_cell_is_live(&cell))
             continue;
@@ -405,10 +412,10 @@ static int evaluate_filters(struct model_rows *rows, const struct model_item *ro
     for (size_t i = 0; i < rows->cmd->filter_count && *all_match; i++) {
         struct model_rows_filter *f = &rows->filters[i];
         int rc = BASE_OK;
-        base_err_clear(err);
         if (is_partition_level(f->column) != !row)
             continue;
 
+        base_err_clear(err);
         if (f->column->kind == MODEL_COLUMN_PARTITION_KEY)
             rc = evaluate_partition_key(rows, f, all_match, err);
         else if (f->column->kind == MODEL_COLUMN_CLUSTERING)
@@ -510,7 +517,7 @@ void model_rows_open(struct model_rows *rows, const struct model_read *cmd,
 
     /* A reader that has announced how many rows it needs gets them in one batch. */
     const bool is_limited = cmd->row_limit != UINT64_MAX;
-    rows->batch_wait = is_limited ? BATCH_LIMITED_WAIT : BATCH_FIRST_WAIT;
+    rows->batch_wait = is_limited && cmd->row_limit >= BATCH_ROWS_MIN ? 0 : BATCH_FIRST_WAIT;
     rows->batch_backoff = BATCH_FIRST_BACKOFF;
     rows->batch_rows_max = is_limited ? BATCH_FIRST_ROWS * BATCH_GROWTH : BATCH_FIRST_ROWS;
 

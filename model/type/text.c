@@ -37,11 +37,15 @@ static int blob_from_text(const struct modeli_kind *kind, struct base_slice text
 uint8_t *modeli_escape(uint8_t *p, struct base_slice value)
 {
     const uint8_t *from = value.data, *end = from + value.len;
-    /* An integer is mostly zeros, which need no search. The terminator leaves room for p[1]. */
-    for (; value.len <= sizeof(uint64_t) && from < end; from++) {
-        p[0] = *from;
-        p[1] = 0xFF;
-        p += *from ? 1 : 2;
+    /* An integer is mostly zeros, which need no search. Each byte is followed by FF, which the next
+     * one or the terminator overwrites unless the byte is a zero. */
+    for (; value.len <= sizeof(uint64_t) && end - from >= 4; from += 4) {
+#pragma GCC unroll 4
+        for (int i = 0; i < 4; i++) {
+            const unsigned byte = from[i];
+            base_put_le16(p, (uint16_t)(0xFF00 | byte));
+            p += 1 + !byte;
+        }
     }
 
     while (from < end) {

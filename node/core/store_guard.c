@@ -69,8 +69,10 @@ int nodei_store_enter(struct node_session *session, struct base_err *err)
 
 /* Looks up the table in the current schema and in the store, after a miss in the session's
  * cache. */
-static int find_table_uncached(struct node_session *session, const struct model_table *table,
-                               uint64_t epoch, struct node_table_ref *out, struct base_err *err)
+__attribute__((noinline)) static int find_table_uncached(struct node_session *session,
+                                                         const struct model_table *table,
+                                                         uint64_t epoch, struct node_table_ref *out,
+                                                         struct base_err *err)
 {
     struct node *node = session->node;
     struct model_schema *schema = node_schema(node);

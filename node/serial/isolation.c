@@ -171,8 +171,8 @@ static void give_up_snapshot(struct node_session *session)
 /* Rewrites the read set without the tables that no statement holds, unless `keeps_all` is set, and
  * without those that `schema` lacks, unless that is NULL. If it is long, it gets whole tables in
  * place of partitions. */
-static void shrink_reads(struct nodei_isolation *isolation, bool keeps_all,
-                         const struct model_schema *schema)
+__attribute__((noinline)) static void
+shrink_reads(struct nodei_isolation *isolation, bool keeps_all, const struct model_schema *schema)
 {
     struct base_buf *reads = &isolation->reads;
     struct base_reader in = base_reader(base_buf_view(reads));
@@ -201,7 +201,7 @@ static void shrink_reads(struct nodei_isolation *isolation, bool keeps_all,
 }
 
 /* Keeps only what the open statements need. */
-static void keep_for_holds(struct node_session *session)
+__attribute__((always_inline)) static inline void keep_for_holds(struct node_session *session)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
     if (isolation->holds.count)
@@ -341,8 +341,8 @@ __attribute__((noinline)) static int request_lock(struct node_session *session,
 }
 
 /* Returns the time as of which the rows of a table expire (invariant 4). */
-static int64_t get_read_time(const struct nodei_isolation *isolation,
-                             const struct model_table *table)
+static inline int64_t get_read_time(const struct nodei_isolation *isolation,
+                                    const struct model_table *table)
 {
     const struct id_list *times = &isolation->lock_times;
     const size_t index = find_id(times, get_source_table(table));
@@ -383,8 +383,8 @@ static int advance_past_writes(struct node_session *session, struct base_err *er
 
 /* Returns CONFLICT if another session has dropped a column of `table` since the transaction's first
  * read, because the snapshot would show it as NULL. A single statement detects that itself. */
-static int check_columns(struct node_session *session, const struct model_table *table,
-                         struct base_err *err)
+__attribute__((noinline)) static int
+check_columns(struct node_session *session, const struct model_table *table, struct base_err *err)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
     if (!isolation->schema)

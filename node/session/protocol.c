@@ -122,6 +122,18 @@ void nodei_choose_protocol(struct node_session *session)
     session->chosen_for = has_old_reads ? 0 : 1 + is_member;
 }
 
+/* In a cluster, only the reads on which a write may depend are protected. */
+__attribute__((noinline)) static enum node_protection
+get_cluster_protection(struct node_session *session, const struct model_table *table)
+{
+    const struct node_tracker *tracker = session->tracker;
+    const enum node_protection protection = session->owner_protocol->protection;
+    const bool may_write = !table->options.transactional &&
+                           tracker->is_protected(session->tracker_ctx, table) &&
+                           tracker->choose_tracking(session->tracker_ctx, table) != NODE_TRACK_NONE;
+    return may_write ? protection : NODE_PROTECT_NOTHING;
+}
+
 enum node_protection node_txn_get_protection(struct node_session *session,
                                              const struct model_table *table)
 {
@@ -129,12 +141,7 @@ enum node_protection node_txn_get_protection(struct node_session *session,
     const enum node_protection protection = session->owner_protocol->protection;
     if (protection == NODE_PROTECT_SNAPSHOT || !table)
         return protection;
-
-    const struct node_tracker *tracker = session->tracker;
-    const bool may_write = !table->options.transactional &&
-                           tracker->is_protected(session->tracker_ctx, table) &&
-                           tracker->choose_tracking(session->tracker_ctx, table) != NODE_TRACK_NONE;
-    return may_write ? protection : NODE_PROTECT_NOTHING;
+    return get_cluster_protection(session, table);
 }
 
 bool node_txn_has_read(struct node_session *session, struct base_uuid table_id)

@@ -365,7 +365,12 @@ int node_read_move(struct node_read *read, const struct model_read *cmd, int con
     read->open = false;
     close_rows(read);
     read->trail = trail;
-    read->cmd = *cmd;
+    read->cmd.pkey = cmd->pkey;
+    read->cmd.slices = cmd->slices;
+    read->cmd.reversed = cmd->reversed;
+    read->cmd.row_limit = cmd->row_limit;
+    read->cmd.takes_batches = cmd->takes_batches;
+    read->cmd.now_s = cmd->now_s;
     return start_read(read, &nodei_protocol_serial, cmd, err);
 }
 

@@ -39,7 +39,7 @@ void node_read_reject_row(struct node_read *read, const struct model_live_row *r
 bool node_read_is_pinned(const struct node_read *read);
 /* Has the effect of closing such a read and opening it with node_read_open_with_trail(), but keeps
  * what the store has pinned if the snapshot is still the same. `cmd` may differ from the previous
- * command only in its key, slices, direction, row limit, filters and hints. The read is closed
+ * command only in its key, slices, direction, row limit, filters and `takes_batches`. The read is closed
  * after a failure. */
 BASE_MUST int node_read_move(struct node_read *read, const struct model_read *cmd, int consistency,
                              struct node_trail **trail, struct base_err *err);

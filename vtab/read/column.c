@@ -166,8 +166,8 @@ static inline bool copy_plain_text(struct base_slice text, char *out)
 /* Sets SQLite's result to a text, or returns false if it is not UTF-8. SQLite learns that a text
  * ends with a NUL only if it gets no length, and otherwise may reallocate it to append one. That
  * costs little beside the copy of a long text. */
-__attribute__((noinline)) static bool try_text_result(sqlite3_context *context,
-                                                      struct base_slice text)
+__attribute__((always_inline)) static inline bool try_text_result(sqlite3_context *context,
+                                                                  struct base_slice text)
 {
     char copy[TERMINATED_TEXT_MAX + 1];
     const bool fits = text.len <= TERMINATED_TEXT_MAX;
@@ -203,10 +203,16 @@ __attribute__((noinline)) static int result_any(struct cursor *c, sqlite3_contex
     return rc == BASE_OK ? SQLITE_OK : vtabi_report_status(&table->base, rc, &err);
 }
 
-/* Sets SQLite's result to a serialized value of a common type, or leaves it NULL if `value` has no
- * data. Returns false, with nothing set, for any other value. */
-__attribute__((always_inline)) static inline bool
-try_result(sqlite3_context *context, enum model_type_kind kind, struct base_slice value)
+__attribute__((noinline)) static int result_text(struct cursor *c, sqlite3_context *context,
+                                                 int column, struct base_slice text)
+{
+    return try_text_result(context, text) ? SQLITE_OK : result_any(c, context, column);
+}
+
+/* Sets SQLite's result to the column's serialized value, which is NULL if it has no data. */
+__attribute__((always_inline)) static inline int
+result_serialized(struct cursor *c, sqlite3_context *context, int column, enum model_type_kind kind,
+                  struct base_slice value)
 {
     if (kind == MODEL_TYPE_DOUBLE && value.len == sizeof(double)) {
         const union {
@@ -214,16 +220,17 @@ try_result(sqlite3_context *context, enum model_type_kind kind, struct base_slic
             double real;
         } number = {base_get_be64(value.data)};
         if (__builtin_isnan(number.real))
-            return false;
+            return result_any(c, context, column);
         sqlite3_result_double(context, number.real);
     } else if (kind == MODEL_TYPE_BIGINT && value.len == sizeof(int64_t)) {
         sqlite3_result_int64(context, (int64_t)base_get_be64(value.data));
     } else if (kind == MODEL_TYPE_INT && value.len == sizeof(int32_t)) {
         sqlite3_result_int64(context, (int32_t)base_get_be32(value.data));
-    } else {
-        return !value.data || (kind == MODEL_TYPE_TEXT && try_text_result(context, value));
+    } else if (value.data) {
+        return kind == MODEL_TYPE_TEXT ? result_text(c, context, column, value)
+                                       : result_any(c, context, column);
     }
-    return true;
+    return SQLITE_OK;
 }
 
 /* Decoders. */
@@ -234,10 +241,10 @@ static int result_value(struct cursor *c, sqlite3_context *context, int column)
     const struct model_column *stored = c->binding->columns[column];
     struct base_slice value;
     bool is_present;
-    if (vtabi_row_get_value(&c->row, stored, &value, &is_present, NULL) == BASE_OK &&
-        (!is_present || (value.data && try_result(context, stored->type->kind, value))))
-        return SQLITE_OK;
-    return result_any(c, context, column);
+    if (vtabi_row_get_value(&c->row, stored, &value, &is_present, NULL) != BASE_OK ||
+        (is_present && !value.data))
+        return result_any(c, context, column);
+    return result_serialized(c, context, column, stored->type->kind, value);
 }
 
 /* Decodes a regular column of a common type from the encoded row. */
@@ -246,13 +253,14 @@ static int result_cell(struct cursor *c, sqlite3_context *context, int column)
     struct vtabi_row *row = &c->row;
     const struct model_column *stored = c->binding->columns[column];
     const struct vtabi_cell_slot *slot = &row->slots[stored->id];
-    if (slot->number != row->number && !vtabi_row_index_cells(row, false, stored->id))
+    if (!vtabi_row_index_cells(row, false, stored->id))
         return result_any(c, context, column);
 
-    if (slot->number != row->number ||
-        (slot->value.data && try_result(context, stored->type->kind, slot->value)))
-        return SQLITE_OK;
-    return result_any(c, context, column);
+    if (slot->number != row->number)
+        return SQLITE_OK; /* SQLite's result is NULL by default */
+    if (!slot->value.data)
+        return result_any(c, context, column);
+    return result_serialized(c, context, column, stored->type->kind, slot->value);
 }
 
 /* Decodes the first clustering column, which is an integer, from the encoded key. */
@@ -296,15 +304,15 @@ struct vtabi_output *vtabi_outputs_new(const struct vtabi_table *table)
 /* Batches. */
 
 /* Implements xColumn for a column that has been prepared for the current batch. */
-static inline int result_in_batch(struct cursor *c, sqlite3_context *context, int column)
+__attribute__((always_inline)) static inline int
+result_in_batch(struct cursor *c, sqlite3_context *context, int column)
 {
     const struct vtabi_batch_column *prepared = &c->row.batch_columns[column];
     if (prepared->integers)
         sqlite3_result_int64(context, prepared->integers[c->row.batch_at]);
     else if (prepared->values)
-        return try_result(context, prepared->kind, prepared->values[c->row.batch_row])
-                   ? SQLITE_OK
-                   : result_any(c, context, column);
+        return result_serialized(c, context, column, prepared->kind,
+                                 prepared->values[c->row.batch_row]);
     else if (prepared->is_terminated)
         sqlite3_result_text(context, (const char *)prepared->bytes.data, -1, SQLITE_TRANSIENT);
     else

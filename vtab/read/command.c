@@ -62,6 +62,7 @@ static void reset_command(struct cursor *c)
     run->notes_values = protection == NODE_PROTECT_VALUES;
     run->is_remote = node_max_concurrent_reads(c->link->session) > 1;
     run->indexed_list = NULL;
+    run->tests_rows = c->plan.filter_count > 0;
 
     c->cmd.reversed = c->plan.reversed;
     c->cmd.filters = NULL;
@@ -119,9 +120,12 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
         return base_err_no_memory(err, NULL);
 
     /* A ranked read may take filters out of its command, and a remote result may be reused. */
-    for (size_t i = 0; i < count; i++)
+    c->run.tests_rows = false;
+    for (size_t i = 0; i < count; i++) {
         filters->all[i].is_applied &=
             !c->run.is_remote && c->run.has_snapshot && !c->plan.order_count && !c->plan.is_search;
+        c->run.tests_rows |= !filters->all[i].is_applied;
+    }
 
     /* After a write in the transaction, each value's read could be a scan of its own. */
     const struct vtabi_link *link = c->link;

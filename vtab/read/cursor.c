@@ -45,7 +45,7 @@ static const struct vtabi_strategy strategies[] = {
 };
 
 /* The plan alone does not decide, because an IN may have one value, and a zero is two keys. */
-static int choose_reader(const struct cursor *c)
+static inline int choose_reader(const struct cursor *c)
 {
     if (c->plan.kind == VTABI_PLAN_SCAN)
         return c->run.indexed_list ? LIST : SCAN;
@@ -306,20 +306,23 @@ __attribute__((cold, noinline)) static int change_binding(struct cursor *c, stru
     return base_err_no_memory(err, NULL);
 }
 
-/* Returns true if an earlier run of this execution has bound the cursor to a store of this process,
- * whose schema has not changed since. */
+/* Returns true if vtabi_table_bind() would have nothing to do, because an earlier run of this
+ * execution has bound the cursor to this process's store, whose schema has not changed since. */
 static inline bool is_still_bound(const struct cursor *c)
 {
-    return c->link && c->run.has_snapshot && !c->run.is_remote && c->binding &&
-           c->binding == c->table->binding && !c->link->owned_changes && !c->table->is_mirrored &&
-           c->binding->schema->epoch == node_schema_epoch(c->link->node);
+    const struct vtabi_table *table = c->table;
+    const struct vtabi_link *link = table->link;
+    return c->link && c->link == link && c->run.has_snapshot && !c->run.is_remote && c->binding &&
+           c->binding == table->binding && !link->owned_changes &&
+           c->binding->schema->epoch == node_schema_epoch(link->node);
 }
 
 /* Binds the cursor to the table as the current transaction must see it. */
 static inline int cursor_bind(struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = c->table;
-    BASE_TRY(vtabi_table_bind(table, err));
+    if (!is_still_bound(c))
+        BASE_TRY(vtabi_table_bind(table, err));
     if (c->binding != table->binding)
         BASE_TRY(change_binding(c, err));
 
@@ -400,14 +403,13 @@ static inline int enter_plan(struct cursor *c, const char *idx_str, sqlite3_valu
     const uint64_t plan_count = c->table->host->plan_count;
     const bool is_first = ++c->execution.filter_calls == 1;
     if (c->prepared.idx_str != idx_str || c->prepared.plan_count != plan_count) {
-        c->prepared = (struct vtabi_preparation){idx_str, plan_count, false};
+        c->prepared = (struct vtabi_preparation){.idx_str = idx_str, .plan_count = plan_count};
         vtabi_plan_load(idx_str, &c->plan);
     }
     if (is_first)
         begin_execution(c, idx_str);
 
-    if (!is_still_bound(c))
-        BASE_TRY(cursor_bind(c, err));
+    BASE_TRY(cursor_bind(c, err));
     if (!c->prepared.is_valid)
         BASE_TRY(prepare_plan(c, idx_str, err));
 
@@ -415,8 +417,10 @@ static inline int enter_plan(struct cursor *c, const char *idx_str, sqlite3_valu
     c->run.visited_rows_max = UINT64_MAX;
     if (c->plan.needs_filtering)
         BASE_TRY(vtabi_scan_check_permitted(c, err));
-    if (is_first && c->binding->is_strict)
+    if (is_first && c->binding->is_strict && !c->prepared.has_safe_text) {
         BASE_TRY(vtabi_check_comparisons(c->table, &c->plan, err));
+        c->prepared.has_safe_text = get_history(c)->comparisons == VTABI_TEXT_SAFE;
+    }
     if (c->plan.retested_count)
         return vtabi_check_retested_terms(c->table, c->binding, idx_str, c->plan.retested_count,
                                           argv, err);
@@ -509,7 +513,7 @@ __attribute__((always_inline)) static inline int advance(struct cursor *c, struc
             return vtabi_fail_missing_key(c->table, c->binding, &c->plan, err);
 
         match = true;
-        if (c->plan.filter_count || run->resume_key.len)
+        if (run->tests_rows || run->resume_key.len)
             BASE_TRY(test_row(c, &match, err));
     }
 

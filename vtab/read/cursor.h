@@ -44,7 +44,8 @@ struct vtabi_strategy {
 struct vtabi_preparation {
     const char *idx_str; /* is only compared, because it may have been freed */
     uint64_t plan_count;
-    bool is_valid; /* the plan has been checked against the binding, and `cmd` fits both */
+    bool is_valid;      /* the plan has been checked against the binding, and `cmd` fits both */
+    bool has_safe_text; /* vtabi_check_comparisons() will never refuse its statement */
 };
 
 /* The state of one xFilter call. */
@@ -61,6 +62,7 @@ struct vtabi_run {
     bool notes_values;          /* see NODE_PROTECT_VALUES */
     bool is_remote;             /* another process serves the reads */
     bool accepts_batches;       /* batches provide all that the statement reads */
+    bool tests_rows;            /* the cursor has a filter to evaluate */
     bool uses_lookups;          /* see vtabi_lookups_begin() */
     bool stops_at_minimum;      /* the first value that is not NULL decides the statement */
     bool eof;

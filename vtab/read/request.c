@@ -597,11 +597,36 @@ __attribute__((noinline)) static int build_products(struct vtabi_request *reques
 
 /* Appends the operand of key column `index` to request->values, or sets *none if it equals no value
  * of the column's type. */
+__attribute__((noinline)) static int convert_key_value(struct vtabi_request *request, size_t index,
+                                                       sqlite3_value *in, bool *none,
+                                                       struct base_err *err)
+{
+    const struct model_column *column = &request->schema->columns[index];
+    const bool is_text = column->type->kind == MODEL_TYPE_TEXT;
+    uint8_t scratch[sizeof(uint64_t)];
+    struct base_slice text;
+
+    /* A parameter for a text column has no collation of its own, and comes from no other table. */
+    if (!is_text || !sqlite3_value_frombind(in) || vtabi_plan_is_binary(request->plan, index))
+        BASE_TRY(vtabi_request_check_operand(request, column, in, index, err));
+
+    if (is_text && vtabi_value_serialize_quick(in, column->type, scratch, &text)) {
+        *none = false;
+        return base_err_explain(err, base_buf_put_slice(&request->values, text), "key");
+    }
+
+    BASE_TRY(vtabi_check_text_operand(request->table, column, in,
+                                      vtabi_plan_is_literal(request->plan, index), err));
+    return vtabi_convert_equality_operand(request->table, column, in, &request->values, none, err);
+}
+
+/* Does the same, without a call for the most common keys. */
 static inline int put_key_value(struct vtabi_request *request, size_t index, sqlite3_value *in,
                                 bool *none, struct base_err *err)
 {
     const struct model_column *column = &request->schema->columns[index];
-    const enum model_type_kind kind = column->type->kind;
+    const struct model_type *type = vtabi_get_sql_type(request->table->binding, column);
+    const enum model_type_kind kind = type->kind;
     struct base_buf *out = &request->values;
 
     /* No collation, affinity or order of a join affects an integer for an integer column. */
@@ -617,10 +642,7 @@ static inline int put_key_value(struct vtabi_request *request, size_t index, sql
         return BASE_OK;
     }
 
-    BASE_TRY(vtabi_request_check_operand(request, column, in, index, err));
-    BASE_TRY(vtabi_check_text_operand(request->table, column, in,
-                                      vtabi_plan_is_literal(request->plan, index), err));
-    return vtabi_convert_equality_operand(request->table, column, in, out, none, err);
+    return convert_key_value(request, index, in, none, err);
 }
 
 /* Sets request->tuple to the first `count` arguments, and builds the key of their partition. It

@@ -149,55 +149,75 @@ static int get_clustering_value(struct vtabi_row *row, uint32_t position, struct
 
 /* Cells. */
 
-/* The loop uses a local iterator that stays in registers. Copying a struct that was just written
- * field by field would stall on the store buffer, which costs a third of a scan's time. */
+/* Continues the slots up to column `id`, over cells of any kind. */
+__attribute__((noinline)) static bool index_any_cells(struct vtabi_row *row,
+                                                      struct vtabi_cells *cells, uint32_t id)
+{
+    while (cells->upto < id) {
+        const uint8_t *at = cells->it.reader.next;
+        const uint32_t column_before = cells->it.column;
+        struct model_cell cell;
+        const int n = model_cells_next(&cells->it, &cell);
+        if (n <= 0) {
+            cells->upto = UINT32_MAX;
+            cells->number = n ? 0 : cells->number; /* so that the next call fails too */
+            return n == 0;
+        }
+
+        /* In a row that is being written, a collection's elements follow its tombstone. */
+        if (cell.column >= row->binding->id_count || !model_cell_is_live(&cell))
+            continue;
+        cells->upto = cell.column;
+        struct vtabi_cell_slot *slot = &row->slots[cell.column];
+        if (slot->number != row->number)
+            *slot = (struct vtabi_cell_slot){row->number, cell.value, at, column_before};
+    }
+    return true;
+}
+
+/* Starts at the first cell of a row whose header is not plain, or that is absent. */
+__attribute__((noinline)) static bool index_any_row(struct vtabi_row *row,
+                                                    struct vtabi_cells *cells,
+                                                    struct base_slice encoded, uint32_t id)
+{
+    cells->it = (struct model_cells){.column = 0};
+    if (encoded.len && !model_cells_open(encoded, &cells->it))
+        return false;
+
+    cells->number = row->number;
+    cells->upto = 0;
+    return index_any_cells(row, cells, id);
+}
+
+/* The loop over plain cells uses a local iterator that stays in registers. Copying a struct that
+ * was just written field by field would stall on the store buffer, which costs a third of a scan's
+ * time. */
 bool vtabi_row_index_cells(struct vtabi_row *row, bool is_static, uint32_t id)
 {
     struct vtabi_cells *cells = &row->cells[is_static];
-    const struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
-    const uint64_t number = row->number;
-    struct model_cells it = {.column = 0};
-    uint32_t upto = 0;
-
-    if (cells->number == number) {
-        it = cells->it;
-        upto = cells->upto;
-    } else if (encoded.len && !model_cells_open(encoded, &it)) {
-        return false;
+    if (cells->number != row->number) {
+        const struct base_slice encoded = is_static ? row->live.static_row : row->live.row;
+        if (!model_cells_begin_plain(encoded, &cells->it))
+            return index_any_row(row, cells, encoded, id);
+        cells->number = row->number;
+    } else if (cells->upto >= id) {
+        return true;
     }
 
-    while (upto < id) {
-        const uint8_t *at = it.reader.next;
-        const uint32_t column_before = it.column;
-        struct base_slice value;
-        if (at == it.reader.end) {
-            upto = UINT32_MAX;
-            break;
-        }
-
-        if (!model_cells_next_plain(&it, &value)) {
-            struct model_cells next = it;
-            struct model_cell cell;
-            if (model_cells_next_slow(&next, &cell) <= 0)
-                return false;
-            it = next;
-            value = cell.value;
-            /* In a row that is being written, a collection's elements follow its tombstone. */
-            if (!model_cell_is_live(&cell))
-                continue;
-        }
-
-        if (it.column >= row->binding->id_count)
-            continue;
+    struct model_cells it = {.reader = {cells->it.reader.next, cells->it.reader.end},
+                             .column = cells->it.column};
+    const uint8_t *at = it.reader.next;
+    uint32_t upto = it.column;
+    for (struct base_slice value;
+         upto < id && model_cells_next_plain(&it, &value) && it.column <= id;) {
+        row->slots[it.column] = (struct vtabi_cell_slot){row->number, value, at, upto};
+        at = it.reader.next;
         upto = it.column;
-        if (row->slots[upto].number != number)
-            row->slots[upto] = (struct vtabi_cell_slot){number, value, at, column_before};
     }
 
-    cells->number = number;
-    cells->it = it;
-    cells->upto = upto;
-    return true;
+    cells->it.reader.next = at;
+    cells->it.column = cells->upto = upto;
+    return upto >= id || index_any_cells(row, cells, id);
 }
 
 /* Assembles the cells of a multi-cell column into its serialized value. */

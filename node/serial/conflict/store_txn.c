@@ -335,8 +335,10 @@ static void copy_snapshot(struct node_session *session)
 
 /* Locks the read set as the transaction's scope says, and replaces *snapshot by a new one in which
  * the first `validated_len` bytes of the read set still hold. */
-static int advance(struct node_session *session, size_t validated_len,
-                   struct nodei_snapshot *snapshot, struct base_err *err)
+__attribute__((always_inline)) static inline int advance(struct node_session *session,
+                                                         size_t validated_len,
+                                                         struct nodei_snapshot *snapshot,
+                                                         struct base_err *err)
 {
     const struct nodei_txn_state *state = session->serial.txn_state;
     if (state->scope != NODEI_LOCK_NOTHING && state->reads.len) {
@@ -418,12 +420,11 @@ int nodei_store_txn_update(struct node_session *session, const struct model_tabl
                                          : (struct nodei_snapshot){0};
 
     int rc = BASE_OK;
-    if (state->flags & NODEI_TXN_ADVANCES)
-        rc = advance(session, state->validated_len, &snapshot, err);
-    else if (!snapshot.rows && state->flags & NODEI_TXN_OMITS_READS)
+    const bool advances = state->flags & NODEI_TXN_ADVANCES;
+    if (!advances && !snapshot.rows && state->flags & NODEI_TXN_OMITS_READS)
         rc = report_conflict("the transaction's snapshot was lost", err);
-    else if (!snapshot.rows)
-        rc = advance(session, state->reads.len, &snapshot, err);
+    else if (advances || !snapshot.rows)
+        rc = advance(session, advances ? state->validated_len : state->reads.len, &snapshot, err);
     if (rc == BASE_OK)
         state->flags &= ~(unsigned)NODEI_TXN_ADVANCES;
 
