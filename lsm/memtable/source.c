@@ -133,14 +133,17 @@ static void page_fill_reverse(struct lsmi_mt_source *src, struct model_range ran
     }
 }
 
-/* Returns the number of rows for the next page. Each may cost a cache miss, and a read with a small
- * limit needs only the first if another source has the rows that it returns. */
+/* Returns the number of rows for the next page. Each may cost a cache miss. A read of one partition
+ * needs only the first if it ends there, as max() does, or if another source has the rows that it
+ * returns. */
 static unsigned get_page_capacity(const struct lsmi_mt_source *src, bool first)
 {
     const uint64_t limit = src->cmd->row_limit;
-    if (limit < LSMI_PAGE_ROWS_FIRST || limit > LSMI_PAGE_ROWS)
-        return first ? LSMI_PAGE_ROWS_FIRST : LSMI_PAGE_ROWS;
-    return first ? 1 : src->page_count == 1 ? (unsigned)limit : LSMI_PAGE_ROWS;
+    if (first)
+        return src->cmd->pkey.len ? 1 : LSMI_PAGE_ROWS_FIRST;
+    if (src->page_count > 1)
+        return LSMI_PAGE_ROWS;
+    return limit > 1 && limit <= LSMI_PAGE_ROWS ? (unsigned)limit : LSMI_PAGE_ROWS_FIRST;
 }
 
 /* Loads the slice's first page if `first` is true, and otherwise the next page. */

@@ -16,7 +16,7 @@
 enum {
     BUSY = 1,          /* the lowest bit of a slot's `block` */
     LOOK_BACK_MAX = 4, /* slots; a block covers one and a half on average */
-    HEAD_LINES = 16,   /* the cache lines of a block's struct and arrays */
+    HEAD_LINES = 12,   /* the cache lines of a block's struct and arrays */
     ROW_LINES = 8,     /* those around the expected position of a row */
 };
 
@@ -47,8 +47,10 @@ static inline uint32_t get_position(const struct lsmi_block_map *map, int64_t to
 }
 
 /* Starts to load all that a search of the block will read, so that its CPU cache misses overlap.
- * `share` is the token's place in the block's range, from 0 to 255. */
-static inline void prefetch_block(uintptr_t block, uint64_t layout, uint32_t share)
+ * `share` is the token's place in the block's range, from 0 to 255. GCC would omit a call of this
+ * function, which has no effect that it can see. */
+__attribute__((always_inline)) static inline void prefetch_block(uintptr_t block, uint64_t layout,
+                                                                 uint32_t share)
 {
     const uintptr_t bytes = block + offsetof(struct lsmi_block, bytes);
     const uint32_t keys_at = (uint16_t)layout, rows_at = (uint16_t)(layout >> 16),
