@@ -156,9 +156,8 @@ static int component_open(struct lsmi_term_lookup *c, struct input *in, struct b
     struct model_partition partition;
     if (!lsmi_sst_may_contain(in->component, c->cmd.pkey))
         return BASE_OK;
-    int rc = lsmi_sst_source_init(&in->source, in->component, &c->cmd, err);
-    if (rc == BASE_OK)
-        rc = in->source.source.ops->partition(&in->source.source, &partition, err);
+    const int rc =
+        lsmi_sst_source_open_partition(&in->source, in->component, &c->cmd, &partition, err);
     if (rc != BASE_OK)
         return handle_component_error(c, in, rc, err);
     return partition.pkey.len ? component_next(c, in, err) : BASE_OK;

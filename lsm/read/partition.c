@@ -10,6 +10,7 @@
  *
  * Invariants:
  *  1. The open sources are those in s->sources and the first `sstable_count` of s->sstables.
+ *     The inputs of the merge are in the same order.
  *  2. An SSTable with clustering bounds has no partition deletion and no static row.
  *  3. Until the SSTables are listed, `unopened_from` is the bound of the whole version. Afterwards
  *     it is that of the last element of s->files, which is sorted so that the nearest comes last. */
@@ -49,35 +50,35 @@ static inline bool starts_outside(const struct lsmi_clustering_bounds *bounds,
     return !start.len || precedes(cmd, start, get_near_bound(bounds, cmd));
 }
 
-/* Makes an open source the next input, and looks for the partition in it. Before the partition has
- * been entered the input only becomes active, and later it also joins the merge of the rows. */
-static inline int add_input(struct lsmi_partition_reader *r, struct model_source *source,
-                            struct base_err *err)
+/* Activates an input that has looked for the partition, if it has found it. After the partition has
+ * been entered, the input also joins the merge of the rows. */
+static inline int activate(struct lsmi_partition_reader *r, struct model_merge_input *input,
+                           struct base_err *err)
 {
-    struct model_merge_input *input = &r->merge.inputs[r->input_count++];
-    input->src = source;
-    BASE_TRY(source->ops->partition(source, &input->partition, err));
     if (!input->partition.pkey.len)
         return BASE_OK;
-
     if (r->is_entered)
         return model_partition_merge_add(&r->merge, input, err);
+
     r->merge.active[r->merge.active_count++] = input;
     return BASE_OK;
 }
 
+/* Searches an SSTable that has passed its filter. */
 static int add_sstable(struct lsmi_read *s, struct lsm_sstable *sst, struct base_err *err)
 {
     struct lsmi_partition_reader *r = &s->reader;
     if (BASE_UNLIKELY(s->repair_state != NULL) && lsmi_read_is_repaired(s, sst, r->cmd))
         return BASE_OK;
 
-    struct lsmi_sst_source *source = s->sstables[r->sstable_count];
+    struct model_merge_input *input = &r->merge.inputs[s->source_count + r->sstable_count];
+    struct lsmi_sst_source *source = s->sstables[r->sstable_count++];
+    input->src = &source->source;
     source->hidden_before = s->generation + 1;
-    BASE_TRY(lsmi_sst_source_init(source, sst, r->cmd, err));
-    r->sstable_count++;
     s->activity.sstables++;
-    return add_input(r, &source->source, err);
+
+    BASE_TRY(lsmi_sst_source_open_partition(source, sst, r->cmd, &input->partition, err));
+    return activate(r, input, err);
 }
 
 static inline int open_sstable(struct lsmi_read *s, struct lsm_sstable *sst, struct base_err *err)
@@ -157,8 +158,12 @@ static int open_nearest_sstable(struct model_partition_merge *m, struct base_err
 /* Looks for the partition in the sources that are open already, and in the listed SSTables. */
 static inline int find_partition(struct lsmi_read *s, struct base_err *err)
 {
-    for (size_t i = 0; i < s->source_count; i++)
-        BASE_TRY(add_input(&s->reader, s->sources[i], err));
+    for (size_t i = 0; i < s->source_count; i++) {
+        struct model_merge_input *input = &s->reader.merge.inputs[i];
+        input->src = s->sources[i];
+        BASE_TRY(input->src->ops->partition(input->src, &input->partition, err));
+        BASE_TRY(activate(&s->reader, input, err));
+    }
     return s->reader.unopened_count ? open_first_sstables(s, err) : BASE_OK;
 }
 
@@ -210,7 +215,7 @@ int lsmi_partition_reader_open(struct lsmi_read *s, const struct model_read *cmd
 
     s->merge = &r->merge.source;
     r->cmd = cmd;
-    r->input_count = r->sstable_count = r->unopened_count = 0;
+    r->sstable_count = r->unopened_count = 0;
     r->is_entered = false;
     BASE_TRY(model_partition_merge_reset(&r->merge, s->source_cap, &s->options));
 

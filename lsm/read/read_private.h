@@ -44,7 +44,6 @@ bool lsmi_read_apply_deferred_writes(struct lsm_store *store);
 struct lsmi_partition_reader {
     struct model_partition_merge merge; /* its `source` yields the partition */
     const struct model_read *cmd;
-    size_t input_count;    /* the inputs of `merge` that are in use */
     size_t sstable_count;  /* the SSTables that have been opened */
     size_t unopened_count; /* the SSTables in lsmi_read.files, which the read has not reached */
     bool is_entered;       /* the partition's header has been returned */

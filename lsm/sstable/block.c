@@ -354,6 +354,24 @@ void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
     out->row_end = i + 1 < b->keys.count ? row_begin_of(b, i + 1) : b->rows.count;
 }
 
+bool lsmi_block_get_only_row(const struct lsmi_block *b, uint32_t i, struct model_keyed_row *out)
+{
+    if (b->columnar)
+        return false;
+
+    const struct record partition = get_record(b, &b->keys, i);
+    struct base_reader in = {partition.body, partition.end};
+    uint64_t row;
+    if (partition.flag_bit || !base_get_varint(&in, &row) || !base_get_bytes(&in, &out->ckey) ||
+        row + 1 != (i + 1 < b->keys.count ? row_begin_of(b, i + 1) : b->rows.count))
+        return false;
+
+    /* The common prefix of a single key is normally the whole key. */
+    const struct record r = get_record(b, &b->rows, (uint32_t)row);
+    out->row = body_of(&r);
+    return !r.flag_bit && !r.suffix_len && (i + 1 < b->keys.count || !lsmi_block_continues(b));
+}
+
 uint32_t lsmi_block_find_row(const struct lsmi_block *b, const struct lsmi_block_partition *p,
                              struct base_slice ckey, bool past)
 {

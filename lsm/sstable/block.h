@@ -147,6 +147,9 @@ static inline bool lsmi_block_continues(const struct lsmi_block *b)
 uint32_t lsmi_block_find_partition(const struct lsmi_block *b, struct base_slice pkey, bool *equal);
 void lsmi_block_get_partition(const struct lsmi_block *b, uint32_t i,
                               struct lsmi_block_partition *out);
+/* Sets *out and returns true if partition i consists of one row and nothing else, and its key is
+ * stored in one piece. The result borrows from the block. */
+bool lsmi_block_get_only_row(const struct lsmi_block *b, uint32_t i, struct model_keyed_row *out);
 /* Replaces the contents of `buf` with the full key of partition i. */
 BASE_MUST int lsmi_block_copy_pkey(const struct lsmi_block *b, uint32_t i, struct base_buf *buf);
 /* Returns the index of the partition's first row >= ckey (> ckey if `past`), or p->row_end if there

@@ -71,7 +71,7 @@ __attribute__((always_inline)) static inline void prefetch_block(uintptr_t block
 struct lsmi_block *lsmi_block_map_find(const struct lsm_sstable *sst, int64_t token)
 {
     struct lsmi_block_map *map = atomic_load_explicit(&sst->block_map, memory_order_acquire);
-    if (!map)
+    if (!map || !lsmi_sst_get_cache(sst, 1))
         return NULL;
 
     /* Find the last block that begins before the token. */

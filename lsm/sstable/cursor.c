@@ -395,38 +395,17 @@ int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_slice target, struct
     return BASE_OK;
 }
 
-/* Offers the current data block to the SSTable's map, once while it is in memory. */
-static void offer_to_map(struct lsmi_sst_cursor *c)
+void lsmi_cursor_offer_to_map(struct lsmi_sst_cursor *c)
 {
     struct lsmi_block *b = c->data;
     if (atomic_load_explicit(&b->was_offered, memory_order_relaxed) || lsmi_block_is_unshared(b) ||
-        lsmi_sst_get_cache_part(c->sst, 0) != LSMI_PART_DATA)
+        !lsmi_sst_get_cache(c->sst, 1) || lsmi_sst_get_cache_part(c->sst, 0) != LSMI_PART_DATA)
         return;
 
     const struct model_key_range keys = lsmi_cursor_get_key_range(c, 1);
     atomic_store_explicit(&b->was_offered, true, memory_order_relaxed);
     lsmi_block_map_offer(c->sst, b, model_key_bound_get_token(&keys.first),
                          model_key_bound_get_token(&keys.last));
-}
-
-int lsmi_cursor_seek_partition(struct lsmi_sst_cursor *c, struct base_slice pkey,
-                               struct base_slice ckey, bool past, struct base_err *err)
-{
-    BASE_ASSERT(!c->data);
-    const bool uses_map = !c->scan && lsmi_sst_get_cache(c->sst, 1);
-    c->data = uses_map ? lsmi_block_map_find(c->sst, model_token_get(pkey.data)) : NULL;
-    c->is_mapped = c->data != NULL;
-    if (c->is_mapped) {
-        lsmi_cache_count_search(c->sst->cache, c->data, LSMI_SEARCH_MAPPED);
-        return BASE_OK;
-    }
-
-    if (lsmi_cursor_set_target(c, pkey, ckey, past) != BASE_OK)
-        return base_err_no_memory(err, c->sst->path);
-    BASE_TRY(lsmi_cursor_seek(c, base_buf_view(&c->target), err));
-    if (uses_map)
-        offer_to_map(c);
-    return BASE_OK;
 }
 
 int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved, struct base_err *err)

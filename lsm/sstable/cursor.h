@@ -25,10 +25,10 @@ enum lsmi_slice_phase { LSMI_SLICE_ENTER, LSMI_SLICE_ROWS, LSMI_SLICE_LEAVE, LSM
 
 struct lsmi_sst_cursor {
     struct lsm_sstable *sst;
-    bool scan;           /* bypass the cache for data blocks; read ahead from the start */
-    bool spares_cache;   /* stop caching data blocks once many consecutive ones have been read */
-    uint32_t run;        /* consecutive data blocks read since the last seek */
-    bool is_mapped;      /* `data` is from the block map, and there is no path to it */
+    bool scan;         /* bypass the cache for data blocks; read ahead from the start */
+    bool spares_cache; /* stop caching data blocks once many consecutive ones have been read */
+    uint32_t run;      /* consecutive data blocks read since the last seek */
+    bool is_mapped;    /* `data` is from the block map, so the cursor has no path and cannot move */
     bool has_read_index; /* an index block was read from the file since the last seek began */
 
     /* The set of columns whose large values are needed (outline.h); initially all. Where an outline
@@ -90,11 +90,8 @@ BASE_MUST int lsmi_cursor_set_target(struct lsmi_sst_cursor *c, struct base_slic
  * empty. */
 BASE_MUST int lsmi_cursor_seek(struct lsmi_sst_cursor *c, struct base_slice target,
                                struct base_err *err);
-/* Makes the first move of a cursor that reads only the partition `pkey`. It seeks to the target
- * that lsmi_cursor_set_target() describes, unless the block map (block_map.h) has the only block
- * that can hold the partition. It then sets `is_mapped`, and the cursor must not move again. */
-BASE_MUST int lsmi_cursor_seek_partition(struct lsmi_sst_cursor *c, struct base_slice pkey,
-                                         struct base_slice ckey, bool past, struct base_err *err);
+/* Offers the current data block to the SSTable's map (block_map.h), once while it is cached. */
+void lsmi_cursor_offer_to_map(struct lsmi_sst_cursor *c);
 /* Moves to the next (+1) or previous (-1) data block. If there is none, sets *moved to false and
  * leaves the cursor in place. */
 BASE_MUST int lsmi_cursor_move(struct lsmi_sst_cursor *c, int direction, bool *moved,

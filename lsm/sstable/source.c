@@ -16,6 +16,7 @@
  *     with its prefix.
  *  2. `open` is the range tombstone in effect just before `row`.
  *  3. `target` may be used as scratch between slices. `pkey` is the partition's key. */
+#include "lsm/sstable/block_map.h"
 #include "lsm/sstable/cursor.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/hidden.h"
@@ -461,7 +462,7 @@ static inline int open_partition(struct lsmi_sst_cursor *c, uint32_t part,
 }
 
 /* Opens the partition of a single-partition read, seeking directly to the start of its first slice
- * in reading order. */
+ * in reading order, unless the block map has supplied its only block. */
 static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partition *out,
                                  struct base_err *err)
 {
@@ -478,7 +479,13 @@ static int open_single_partition(struct lsmi_sst_cursor *c, struct model_partiti
             cmd->reversed ? cmd->slices.ranges[cmd->slices.count - 1].hi : cmd->slices.ranges[0].lo;
 
     c->pkey = cmd->pkey;
-    BASE_TRY(lsmi_cursor_seek_partition(c, cmd->pkey, near, cmd->reversed && !near.len, err));
+    c->is_mapped = c->data != NULL;
+    if (!c->is_mapped) {
+        const bool is_past = cmd->reversed && !near.len;
+        BASE_TRY(explain(c, lsmi_cursor_set_target(c, cmd->pkey, near, is_past), err));
+        BASE_TRY(lsmi_cursor_seek(c, base_buf_view(&c->target), err));
+        lsmi_cursor_offer_to_map(c);
+    }
 
     bool equal;
     uint32_t at = lsmi_block_find_partition(c->data, cmd->pkey, &equal);
@@ -720,8 +727,70 @@ int lsmi_sst_source_init_scan(struct lsmi_sst_source *src, struct lsm_sstable *s
     return init_source(src, sst, cmd, true, err);
 }
 
+/* Most partitions of most tables have one row, which is returned without a cursor. */
+
+static int return_only_row(struct model_source *src, struct model_item *out, struct base_err *err)
+{
+    struct model_keyed_row *row = &to_sst_source(src)->row;
+    (void)err;
+    *out = (struct model_item){.kind = row->ckey.len ? MODEL_ITEM_ROW : MODEL_ITEM_END,
+                               .ckey = row->ckey,
+                               .row = row->row};
+    row->ckey.len = 0;
+    return BASE_OK;
+}
+
+static int end_only_partition(struct model_source *src, struct model_partition *out,
+                              struct base_err *err)
+{
+    (void)err;
+    to_sst_source(src)->row.ckey.len = 0;
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+    return BASE_OK;
+}
+
+static void unpin_only_row(struct model_source *src)
+{
+    struct lsmi_sst_source *s = to_sst_source(src);
+    lsmi_block_unpin(s->block);
+    s->block = NULL;
+    s->sst = NULL;
+}
+
+int lsmi_sst_source_open_partition(struct lsmi_sst_source *src, struct lsm_sstable *sst,
+                                   const struct model_read *cmd, struct model_partition *out,
+                                   struct base_err *err)
+{
+    static const struct model_source_ops only_row_ops = {
+        .partition = end_only_partition, .next = return_only_row, .close = unpin_only_row};
+    const int64_t token = model_token_get(cmd->pkey.data);
+    bool is_found;
+    src->source.ops = &only_row_ops;
+    src->sst = sst;
+    *out = (struct model_partition){.deletion = MODEL_DELETION_NONE};
+
+    struct lsmi_block *b = src->block = lsmi_block_map_find(sst, token);
+    if (b) {
+        lsmi_cache_count_search(sst->cache, b, LSMI_SEARCH_MAPPED);
+        const uint32_t at = lsmi_block_find_partition(b, cmd->pkey, &is_found);
+        if (is_found && !sst->hidden && lsmi_block_get_only_row(b, at, &src->row)) {
+            if (model_slices_contain(&cmd->slices, src->row.ckey))
+                out->pkey = cmd->pkey;
+            return BASE_OK;
+        }
+    }
+
+    /* The cursor takes the block, if the map had it. */
+    BASE_TRY(init_source(src, sst, cmd, false, err));
+    src->cursor->data = b;
+    src->block = NULL;
+    return open_next_partition(&src->source, out, err);
+}
+
 void lsmi_sst_source_fini(struct lsmi_sst_source *src)
 {
+    lsmi_block_unpin(src->block);
+    src->block = NULL;
     lsmi_cursor_free(src->cursor);
     src->cursor = NULL;
 }

@@ -177,11 +177,19 @@ struct lsmi_sst_source {
     /* Selects the hidden ranges that the source skips (lsmi_sst_get_hidden()); 0 selects all. It
      * is kept when the source is opened. */
     uint64_t hidden_before;
+    /* For a partition of one row, the source needs no cursor. It pins `block`, which has `row`. */
+    struct lsmi_block *block;
+    struct model_keyed_row row;
 };
 /* Opens a source for the partitions and slices of `cmd`, which is borrowed until the source is
  * closed. `src` must be zeroed or closed. Fails with NOMEM. */
 BASE_MUST int lsmi_sst_source_init(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                                    const struct model_read *cmd, struct base_err *err);
+/* Does the work of lsmi_sst_source_init() and of the first partition() for a read of one partition.
+ * The caller must keep a reference to `sst`, and must close the source even after a failure. */
+BASE_MUST int lsmi_sst_source_open_partition(struct lsmi_sst_source *src, struct lsm_sstable *sst,
+                                             const struct model_read *cmd,
+                                             struct model_partition *out, struct base_err *err);
 /* Closes the source if it is open, and frees the memory kept for reuse. `src` may be zeroed. */
 void lsmi_sst_source_fini(struct lsmi_sst_source *src);
 

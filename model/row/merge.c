@@ -26,7 +26,8 @@ bool model_slices_contain(const struct model_slices *slices, struct base_slice c
         else
             hi = mid;
     }
-    return lo < slices->count && base_slice_compare(slices->ranges[lo].lo, ckey) <= 0;
+    return lo < slices->count &&
+           (!slices->ranges[lo].lo.len || base_slice_compare(slices->ranges[lo].lo, ckey) <= 0);
 }
 
 struct merge {
