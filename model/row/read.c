@@ -21,6 +21,7 @@
  * source that refuses them is asked ever less often, and rarely if it has never returned one. */
 enum {
     BATCH_FIRST_WAIT = 2,
+    BATCH_LIMITED_WAIT = 1, /* for a reader that has announced how many rows it needs */
     BATCH_FIRST_BACKOFF = 16,
     BATCH_BACKOFF_MAX = 32,
     BATCH_ROWS_MIN = 2, /* a single row does not repay the cost of setting up a batch */
@@ -515,9 +516,9 @@ void model_rows_open(struct model_rows *rows, const struct model_read *cmd,
     rows->filters = NULL;
     rows->scratch = rows->last = rows->last_static = (struct base_buf){.len_max = SCRATCH_LEN_MAX};
 
-    /* A reader that has announced how many rows it needs gets them in one batch. */
+    /* A reader that has announced how many rows it needs gets most of them in one batch. */
     const bool is_limited = cmd->row_limit != UINT64_MAX;
-    rows->batch_wait = is_limited && cmd->row_limit >= BATCH_ROWS_MIN ? 0 : BATCH_FIRST_WAIT;
+    rows->batch_wait = is_limited ? BATCH_LIMITED_WAIT : BATCH_FIRST_WAIT;
     rows->batch_backoff = BATCH_FIRST_BACKOFF;
     rows->batch_rows_max = is_limited ? BATCH_FIRST_ROWS * BATCH_GROWTH : BATCH_FIRST_ROWS;
 
