@@ -519,13 +519,14 @@ void lsmi_cache_get_stats(struct lsmi_cache *cache, struct lsmi_cache_stats *sta
         pthread_mutex_lock(&s->lock);
         stats->size_bytes += s->size_bytes;
         stats->entries += s->entries;
-        stats->hits += s->searches[LSMI_SEARCH_MAPPED];
+        stats->map_hits += s->searches[LSMI_SEARCH_MAPPED];
         for (size_t part = 0; part < LSMI_PART_COUNT; part++) {
             stats->hits += s->parts[part].hits;
             stats->misses += s->parts[part].misses;
         }
         pthread_mutex_unlock(&s->lock);
     }
+    stats->hits += stats->map_hits;
 }
 
 void lsmi_cache_free(struct lsmi_cache *cache)

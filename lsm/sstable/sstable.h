@@ -81,6 +81,7 @@ struct lsm_sstable_info { /* see "Metadata" in docs/formats/sstable.md */
 
 struct lsmi_cache_stats {
     uint64_t size_bytes, entries, hits, misses;
+    uint64_t map_hits; /* the part of `hits` that block maps have served */
 };
 /* Creates a sharded, thread-safe block cache. Returns NULL if out of memory. */
 struct lsmi_cache *lsmi_cache_new(size_t size_bytes_max);

@@ -35,6 +35,9 @@ struct held_snapshot {
     struct reader readers[SNAPSHOT_READS];
     size_t drop_filter_counts[SNAPSHOT_READS];
     size_t count; /* of the reads that remain */
+    /* The source of the last read, which the next one of the same table moves; or NULL. */
+    struct model_source *last;
+    struct base_uuid last_table;
 };
 
 struct run {
@@ -48,7 +51,7 @@ struct run {
 
 static uint64_t batch_rows, span_rows;       /* of all seeds */
 static uint64_t cache_hits[LSM_CACHE_COUNT]; /* of all seeds */
-static uint64_t omitted_values, outdated_snapshot_rows;
+static uint64_t omitted_values, outdated_snapshot_rows, moved_rows, map_hits;
 
 /* Readers. */
 
@@ -56,6 +59,8 @@ static void release_snapshot(struct world *w, struct held_snapshot *held)
 {
     while (held->count)
         reader_close(w, &held->readers[--held->count], false);
+    model_source_close(held->last);
+    held->last = NULL;
     lsm_read_snapshot_release(held->snapshot);
     held->snapshot = NULL;
 }
@@ -126,6 +131,7 @@ static void take_snapshot(struct world *w, struct held_snapshot *held)
         struct model_read cmd;
         world_forget(w);
         gen_read(&w->gen, t->desc.id, &cmd);
+        cmd.keeps_pins = true;
         held->drop_filter_counts[held->count] = t->desc.drop_filter_count;
         reader_begin(w, &held->readers[held->count++], t, &cmd, "read of a snapshot");
     }
@@ -151,9 +157,18 @@ static void op_snapshot(struct run *run)
             t->desc.drop_filter_count != held->drop_filter_counts[held->count])
             continue;
 
-        WORLD_OK(w, lsm_read_at(held->snapshot, t->handle, &r->cmd, false, NULL, 0, NULL,
-                                &r->source, &w->err));
-        reader_step(w, r, SIZE_MAX);
+        const bool is_moved = held->last && r->cmd.pkey.len &&
+                              base_uuid_equal(held->last_table, t->desc.id) &&
+                              lsm_read_move(held->last, &r->cmd, &w->err) == BASE_OK;
+        if (!is_moved)
+            WORLD_OK(w, lsm_read_at(held->snapshot, t->handle, &r->cmd, false, NULL, 0, held->last,
+                                    &held->last, &w->err));
+        held->last_table = t->desc.id;
+
+        r->source = held->last;
+        reader_step(w, r, w->op % 3 ? SIZE_MAX : 2);
+        r->source = NULL;
+        moved_rows += is_moved ? r->at : 0;
         if (!lsm_read_snapshot_is_current(held->snapshot, t->handle))
             outdated_snapshot_rows += r->at;
     }
@@ -699,6 +714,7 @@ static uint64_t run_seed(uint64_t seed, uint64_t ops, enum canary canary, bool h
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++)
         cache_hits[i] += w->cache_hits[i];
     omitted_values += w->omitted_values;
+    map_hits += w->map_hits;
     if (!quiet)
         printf("  %" PRIu64 " operations: %" PRIu64 " groups, %" PRIu64 " reads of %" PRIu64
                " rows, %" PRIu64 " transactions, %" PRIu64 " flushes, %" PRIu64
@@ -743,6 +759,12 @@ int main(int argc, char **argv)
     const bool is_thorough = a.runs >= 20 && a.ops >= 4000 && !a.canary;
     if ((batch_rows == 0 || span_rows == 0) && is_thorough) {
         fprintf(stderr, "FAILED: batches or spans were not tested\n");
+        return 1;
+    }
+    printf("rows of moved reads: %" PRIu64 ", hits of block maps: %" PRIu64 "\n", moved_rows,
+           map_hits);
+    if ((moved_rows == 0 || map_hits == 0) && is_thorough) {
+        fprintf(stderr, "FAILED: no read was moved, or no block map had a hit\n");
         return 1;
     }
     printf("rows of outdated snapshots: %" PRIu64 "\n", outdated_snapshot_rows);

@@ -13,6 +13,7 @@
 #include "base/compress.h"
 #include "base/fs.h"
 #include "lsm/lsm.h"
+#include "lsm/store_private.h"
 #include "model/columnar/columnar.h"
 #include "model/row/read.h"
 #include "model/row/span.h"
@@ -334,6 +335,11 @@ static void count_cache_hits(struct world *w)
         lsm_cache_get_stats(w->store, which, &stats);
         w->cache_hits[which] += stats.hits;
     }
+
+    struct lsmi_cache_stats blocks = {0};
+    if (w->store)
+        lsmi_cache_get_stats(w->store->cache, &blocks);
+    w->map_hits += blocks.map_hits;
 }
 
 int world_close(struct world *w, uint64_t flush_over_bytes, struct base_err *err)

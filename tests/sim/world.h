@@ -101,9 +101,9 @@ struct world {
     uint64_t span_rows;  /* rows that readers have received in spans */
     uint64_t batch_rows; /* rows that readers have received in batches */
     struct model_source *reuse;
-    uint64_t cache_hits[LSM_CACHE_COUNT]; /* of the stores that are closed by now */
-    uint64_t omitted_values;              /* that reads of a single column did not return */
-    uint64_t op;                          /* operation number, for messages */
+    uint64_t map_hits, cache_hits[LSM_CACHE_COUNT]; /* of the stores that are closed by now */
+    uint64_t omitted_values; /* that reads of a single column did not return */
+    uint64_t op;             /* operation number, for messages */
     struct base_err err;
 };
 
