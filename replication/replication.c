@@ -232,10 +232,11 @@ static void submit_client_read(struct repl *repl, struct repl_inbound *in)
     struct base_uuid table_id;
 
     in->repl = repl;
-    in->ticket = (struct repl_ticket){
-        .ops = &ops,
-        .class = model_command_classify(in->message.body, &table_id),
-        .client = base_checksum(&in->message.sender, sizeof(struct base_uuid))};
+    in->ticket =
+        (struct repl_ticket){.ops = &ops,
+                             .class = model_command_classify(in->message.body, &table_id),
+                             .client = base_checksum(&in->message.sender, sizeof(struct base_uuid)),
+                             .is_scan = model_command_is_scan(in->message.body)};
     repl_ticket_submit(repl, &in->ticket);
 }
 

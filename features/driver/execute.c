@@ -346,10 +346,14 @@ static int await_response(struct driveri_client *f, struct driveri_pooled **conn
     return mark_broken_on_error(*conn, driver_execute_end(&(*conn)->c, arena, reply, err));
 }
 
-/* Returns whether a write may have been applied, although driver_retry() repeats it. */
-static bool leaves_doubt(const struct cql_error *error)
+/* Returns whether a write may have been applied, although its client might repeat it. Only Ringlet
+ * promises that Overloaded has had no effect. Apache Cassandra also reports it when it has too many
+ * hints to commit a value that Paxos has chosen. */
+static bool leaves_doubt(const struct driveri_pooled *conn, const struct cql_error *error,
+                         bool is_idempotent)
 {
-    return error->code == CQL_ERROR_SERVER || error->code == CQL_ERROR_WRITE_TIMEOUT;
+    return error->code == CQL_ERROR_SERVER || error->code == CQL_ERROR_WRITE_TIMEOUT ||
+           (error->code == CQL_ERROR_OVERLOADED && !is_idempotent && !conn->c.can_sync);
 }
 
 int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
@@ -360,6 +364,7 @@ int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
     struct driveri_connection_spec wanted = make_connection_spec(s, options);
     wanted.route.tried[wanted.route.tried_count++] = (uint16_t)conn->host;
 
+    const bool is_idempotent = !options->once && !s->is_non_idempotent;
     bool may_have_run = false;
 
     for (unsigned retries = 0, unprepared = 0;; retries++) {
@@ -372,7 +377,7 @@ int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
         }
 
         /* Overloaded would promise that nothing was written, whatever an earlier attempt did. */
-        may_have_run |= !options->page_size && leaves_doubt(&reply->error);
+        may_have_run |= !options->page_size && leaves_doubt(conn, &reply->error, is_idempotent);
         if (may_have_run && reply->error.code == CQL_ERROR_OVERLOADED)
             reply->error.code = CQL_ERROR_WRITE_TIMEOUT;
 
@@ -381,9 +386,7 @@ int driveri_receive(struct driveri_client *f, struct driveri_pooled *conn,
         bool reprepare =
             reply->error.code == CQL_ERROR_UNPREPARED && unprepared++ < DRIVER_TRIES_MAX;
         enum driver_retry next =
-            reprepare
-                ? DRIVER_RETRY_SAME
-                : driver_retry(&reply->error, !options->once && !s->is_non_idempotent, retries);
+            reprepare ? DRIVER_RETRY_SAME : driver_retry(&reply->error, is_idempotent, retries);
         struct driveri_pooled *other =
             next == DRIVER_RETRY_NEXT ? send_to_next_host(f, s, options, &wanted) : NULL;
         if (next == DRIVER_RETRY_NONE || (next == DRIVER_RETRY_NEXT && !other))
@@ -517,11 +520,10 @@ static int send_batch(struct driveri_client *f, struct driveri_connection_spec *
     }
 
     if (rc == BASE_OK && reply.is_error) {
+        const bool is_idempotent = !options->once && !driveri_has_non_idempotent(statements, count);
         end->is_unprepared = reply.error.code == CQL_ERROR_UNPREPARED;
-        end->leaves_doubt = leaves_doubt(&reply.error);
-        end->next =
-            driver_retry(&reply.error,
-                         !options->once && !driveri_has_non_idempotent(statements, count), retries);
+        end->leaves_doubt = leaves_doubt(conn, &reply.error, is_idempotent);
+        end->next = driver_retry(&reply.error, is_idempotent, retries);
     }
 
     rc = end_request(f, conn, rc, &reply, err);

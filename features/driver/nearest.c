@@ -8,6 +8,8 @@
 #include "features/driver/client/server_error.h"
 #include "features/driver/driver_private.h"
 #include "model/row/rank.h"
+#include "node/os/host.h"
+#include "node/session/outcome.h"
 
 #define ANN_LIMIT_MAX 1000u /* Apache Cassandra's default */
 
@@ -50,6 +52,7 @@ static int run_query(struct driveri_client *f, const struct driveri_statement *s
                      struct driveri_request_options options, struct base_arena *arena,
                      struct driver_reply *reply, struct base_err *err)
 {
+    struct node_backoff retries = {0};
     int rc = BASE_E_CLOSED;
     if (atomic_load(&f->searches_at_one))
         options.consistency = BASE_CL_ONE;
@@ -58,6 +61,11 @@ static int run_query(struct driveri_client *f, const struct driveri_statement *s
         rc = driveri_send(f, s, &options, &conn, err);
         if (rc == BASE_OK)
             rc = driveri_receive(f, conn, s, &options, arena, reply, err);
+        if (rc == BASE_E_OVERLOADED && node_await_retry(options.session, &retries)) {
+            base_err_clear(err);
+            rc = BASE_E_CLOSED;
+            tries = 0;
+        }
     }
     if (rc == BASE_E_INVALID && options.consistency != BASE_CL_ONE &&
         driver_classify_error(base_err_text(err), NULL) == DRIVER_ERROR_SEARCH_LEVEL) {

@@ -209,8 +209,9 @@ struct write_request {
     struct driver_pipeline *pipeline;
     int consistency;
     bool is_refused;
-    struct base_buf *faults; /* may be NULL */
-    const uint8_t *end;      /* of the mutations */
+    struct base_buf *faults;     /* may be NULL */
+    const uint8_t *end;          /* of the mutations */
+    struct node_backoff backoff; /* since the last batch that was done */
 
     /* The window. Its arrays are parallel. */
     struct base_arena arena;
@@ -290,6 +291,7 @@ static int end_batch(struct write_request *w, const struct cql_batch_request *ba
     if (is_refused)
         BASE_TRY(base_err_explain(err, list_fault(w, s, reply->error.message), "write"));
     memset(w->is_done + first, true, batch->statement_count);
+    w->backoff = (struct node_backoff){0};
     return BASE_OK;
 }
 
@@ -306,9 +308,13 @@ static int send_batches(struct write_request *w, const struct cql_batch_request 
     if (rc != BASE_OK)
         return end_request(p, rc, NULL, err);
 
-    for (size_t i = 0; i < count; i++)
-        BASE_TRY(end_batch(w, &batches[i], &replies[i], err));
-    return BASE_OK;
+    /* The batches after one that was shed may have succeeded, and must not be sent again. */
+    int result = BASE_OK;
+    for (size_t i = 0; i < count && (result == BASE_OK || result == BASE_E_OVERLOADED); i++) {
+        const int one = end_batch(w, &batches[i], &replies[i], err);
+        result = one == BASE_OK ? result : one;
+    }
+    return result;
 }
 
 /* Orders statements by partition, and keeps those of one mutation together. */
@@ -372,11 +378,10 @@ static int send_window(void *ctx, struct driveri_statement *statements, size_t c
 
     /* An error does not name its row, so each row of a refused batch gets a batch of its own. */
     int rc;
-    struct node_backoff backoff = {0};
     do
         if ((rc = send_statements(w, count, BATCH_BYTES, err)) == BASE_OK)
             rc = send_statements(w, count, 0, err);
-    while (await_capacity(w->pipeline, rc, &backoff, err));
+    while (await_capacity(w->pipeline, rc, &w->backoff, err));
     return rc;
 }
 

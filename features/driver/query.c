@@ -4,6 +4,8 @@
 #include "features/driver/driver_private.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
+#include "node/os/host.h"
+#include "node/session/outcome.h"
 
 const char *driveri_get_keyspace(const struct node_session *session)
 {
@@ -62,12 +64,13 @@ static bool is_conditional(const struct cql_statement *statement)
 }
 
 /* Runs the statement, with smaller pages than exec->page_size if a guardrail requires that. Repeats
- * a SELECT whose connection has broken. */
+ * a SELECT whose connection has broken, and a statement that an overloaded server has not run. */
 static int run_statement(struct node_session *session, struct base_slice text,
                          struct cql_exec *exec, struct driver_reply *reply)
 {
     struct node *node = node_session_node(session);
     struct driveri_select_limits limits = driveri_get_select_limits(node->foreign);
+    const bool is_read = exec->prepared->kind == CQL_SELECT;
     struct cql_query query = {
         .text = text,
         .options = {.consistency = (uint16_t)exec->consistency,
@@ -86,14 +89,20 @@ static int run_statement(struct node_session *session, struct base_slice text,
         return driveri_run_ddl(node->foreign, session, &query, driveri_get_keyspace(session),
                                exec->arena, reply, &exec->err);
 
-    for (int tries = 1;; tries++) {
+    struct node_backoff retries = {0};
+    for (int tries = 1;;) {
         if (query.options.page_size > (int32_t)limits.page_rows)
             query.options.page_size = (int32_t)limits.page_rows;
         struct driveri_connection_spec wanted = {.session = session};
-        const int rc = driveri_run_on_any_host(
-            node->foreign, &wanted, &query, driveri_get_keyspace(session),
-            exec->prepared->kind == CQL_SELECT, exec->arena, reply, &exec->err);
-        if (rc == BASE_E_CLOSED && exec->prepared->kind == CQL_SELECT && tries < DRIVER_TRIES_MAX) {
+        const int rc =
+            driveri_run_on_any_host(node->foreign, &wanted, &query, driveri_get_keyspace(session),
+                                    is_read, exec->arena, reply, &exec->err);
+
+        /* See leaves_doubt() in execute.c. A statement's text may not be idempotent. */
+        if (rc == BASE_E_OVERLOADED && !is_read && !driveri_has_ringlet_node(node))
+            return driveri_write_outcome(rc, true, &exec->err);
+        if ((rc == BASE_E_CLOSED && is_read && tries++ < DRIVER_TRIES_MAX) ||
+            (rc == BASE_E_OVERLOADED && node_await_retry(session, &retries))) {
             base_err_clear(&exec->err);
             continue;
         }

@@ -11,6 +11,8 @@
 #include "model/type/key.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
+#include "node/os/host.h"
+#include "node/session/outcome.h"
 #include "node/session/sync.h"
 
 #define PAGE_ROWS 5000
@@ -157,6 +159,7 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
  * call. */
 static int receive_page(struct foreign_pages *p, struct driver_reply *reply, struct base_err *err)
 {
+    struct node_backoff retries = {0};
     int rc = BASE_E_CLOSED;
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries <= p->foreign->location->endpoint_count;
          tries++) {
@@ -180,6 +183,11 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
         }
         if (rc == BASE_E_LIMIT && p->options.page_size > 1) { /* large rows: use smaller pages */
             p->options.page_size = (p->options.page_size + 7) / 8;
+            rc = BASE_E_CLOSED;
+            tries = 0;
+        }
+        if (rc == BASE_E_OVERLOADED && node_await_retry(p->options.session, &retries)) {
+            base_err_clear(err);
             rc = BASE_E_CLOSED;
             tries = 0;
         }

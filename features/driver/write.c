@@ -631,12 +631,18 @@ static int send_each(struct write_state *w, size_t from, size_t upto)
             continue;
         }
 
-        /* Only the first error is reported. */
-        int one = receive_write_response(w, conns[done % IN_FLIGHT_MAX], &w->statements[done],
-                                         rc == BASE_OK ? w->err : NULL);
+        struct base_err cause = {0};
+        const int one =
+            receive_write_response(w, conns[done % IN_FLIGHT_MAX], &w->statements[done], &cause);
         w->stored_count += one == BASE_OK;
-        rc = rc == BASE_OK ? one : rc;
         done++;
+
+        /* The first error is reported, unless it would hide that a write may have taken effect. */
+        const bool invites_retry = node_code_after_partial_write(rc) != rc;
+        if (one != BASE_OK && (rc == BASE_OK || invites_retry || one == BASE_E_UNKNOWN)) {
+            rc = one;
+            base_err_copy(w->err, &cause);
+        }
     }
     return rc;
 }
@@ -705,7 +711,7 @@ static int send_by_partition(struct write_state *w)
         rc = base_err_wrap(w->err, node_code_after_partial_write(rc),
                            "partial write: %zu of %zu CQL statements were stored", w->stored_count,
                            w->count);
-    if (driveri_has_non_idempotent(w->statements, w->count))
+    if (rc != BASE_E_OVERLOADED && driveri_has_non_idempotent(w->statements, w->count))
         node_forbid_resending(w->session, rc, w->err);
     return rc;
 }

@@ -15,6 +15,8 @@
 #include "model/type/key.h"
 #include "node/backend/backend.h"
 #include "node/client.h"
+#include "node/os/host.h"
+#include "node/session/outcome.h"
 
 #define PROBE_TTL_MS 1000u
 #define LIMITS_TTL_MS 5000u
@@ -34,8 +36,13 @@ static int run_read(struct node_session *session, const struct driveri_statement
     const struct driveri_request_options options = {.consistency = consistency, .session = session};
     struct driveri_pooled *conn;
     BASE_TRY(s->rc);
-    BASE_TRY(driveri_send(f, s, &options, &conn, err));
-    return driveri_receive(f, conn, s, &options, arena, reply, err);
+
+    for (struct node_backoff retries = {0};; base_err_clear(err)) {
+        BASE_TRY(driveri_send(f, s, &options, &conn, err));
+        const int rc = driveri_receive(f, conn, s, &options, arena, reply, err);
+        if (rc != BASE_E_OVERLOADED || !node_await_retry(session, &retries))
+            return rc;
+    }
 }
 
 /* Availability. */

@@ -211,6 +211,11 @@ uint64_t model_command_classify(struct base_slice body, struct base_uuid *table_
     return base_checksum(table_id, sizeof *table_id) + (flags & (READ_RANGE | READ_BY_INDEX));
 }
 
+bool model_command_is_scan(struct base_slice body)
+{
+    return body.len && (body.data[0] & (READ_RANGE | READ_BY_INDEX)) == READ_RANGE;
+}
+
 /* Returns whether `ckey` has a valid length and ends with a position byte. */
 static bool is_valid_ckey(struct base_slice ckey)
 {

@@ -82,6 +82,8 @@ BASE_MUST int model_command_encode(const struct model_command *request, struct b
 /* Returns a hash of the table and the kind of an untrusted command: a partition, a token range or
  * an index. Sets *table_id too. Returns 0 if the command is too short. */
 uint64_t model_command_classify(struct base_slice body, struct base_uuid *table_id);
+/* Returns whether an untrusted command reads a token range without an index. */
+bool model_command_is_scan(struct base_slice body);
 /* Decodes and validates a command. The result points into `body` and `arena`. Returns CORRUPT or
  * NOMEM on failure. */
 BASE_MUST int model_command_decode(struct base_slice body, struct base_arena *arena,

@@ -29,6 +29,7 @@
 #include "node/cluster/cluster.h"
 #include "node/config/location.h"
 #include "node/core/core.h"
+#include "node/session/outcome.h"
 #include "node/session/session.h"
 #include "node/session/sync.h"
 #include "node/session/write_checks.h"
@@ -389,8 +390,8 @@ static int write_with_retry(struct node_session *session, const struct node_writ
         rc = repeat_write(session, table, spec, began_ns + node->settings.write_request_timeout_ns);
 
     /* Another replica may have applied the write, so no later error may replace UNKNOWN. */
-    for (struct node_backoff retries = {0}; rc == BASE_E_UNKNOWN && is_partly_refused(session) &&
-                                            nodei_await_retry(session, &retries);)
+    for (struct node_backoff retries = {0};
+         rc == BASE_E_UNKNOWN && is_partly_refused(session) && node_await_retry(session, &retries);)
         if (write_once(session, table, spec, 0, NULL, NULL) == BASE_OK)
             rc = BASE_OK;
 
@@ -532,10 +533,11 @@ struct cluster_pages {
     bool open; /* the loop may still reference the read */
     /* Set by the loop when it has closed the read after the last page. */
     bool is_closed_by_loop;
-    struct base_buf last;                    /* copy of the last page */
-    bool is_grouped, is_extra;               /* invariants 5 and 6 */
-    uint64_t size_bytes_max;                 /* the caller's page size, for pages after the first */
-    uint64_t taken_count;                    /* pages that the consumer has received */
+    struct base_buf last;      /* copy of the last page */
+    bool is_grouped, is_extra; /* invariants 5 and 6 */
+    uint64_t size_bytes_max;   /* the caller's page size, for pages after the first */
+    uint64_t taken_count;      /* pages that the consumer has received */
+    bool may_repeat;           /* the first page is awaited, and is requested again if it is shed */
     bool may_fetch_ahead, is_fetching_ahead; /* invariant 7 */
     struct base_buf current; /* copy of the consumer's page while the next one is being fetched */
 };
@@ -621,9 +623,12 @@ static void submit_reads(struct node_session *session)
 
     /* A group and the segments of a scan belong to a statement that is already running. */
     const bool may_wait = !p->pages.next_in_group && !p->taken_count;
-    nodei_ticket_init(&p->ticket, session, may_wait ? &p->cmd.table_id : NULL,
-                      p->cmd.pkey.len ? NODEI_TICKET_READ : NODEI_TICKET_SCAN, &p->read.outcome,
-                      start_reads);
+    const enum nodei_ticket_kind kind = p->cmd.pkey.len ? NODEI_TICKET_READ
+                                        : p->cmd.filter_count && !p->cmd.no_index
+                                            ? NODEI_TICKET_LOOKUP
+                                            : NODEI_TICKET_SCAN;
+    nodei_ticket_init(&p->ticket, session, may_wait ? &p->cmd.table_id : NULL, kind,
+                      &p->read.outcome, start_reads);
     post_page_request(p, &p->first_task);
 }
 
@@ -673,7 +678,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
             nodei_group_note_result(&p->session->backend.read_group, p->cmd.table_id,
                                     p->read.outcome.rc == BASE_OK && p->is_closed_by_loop);
         repeats = p->read.outcome.rc == BASE_E_OVERLOADED && p->is_closed_by_loop &&
-                  !p->taken_count && (p->is_extra || nodei_await_retry(p->session, &retries));
+                  p->may_repeat && (p->is_extra || node_await_retry(p->session, &retries));
         if (p->is_extra)
             p->cmd.size_bytes_max = p->size_bytes_max;
         p->is_grouped = p->is_extra = false;
@@ -681,6 +686,7 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
             request_first_page(p);
     }
 
+    p->may_repeat = false;
     pages->dead.tombstones += p->read.skipped_tombstones;
     p->read.skipped_tombstones = 0;
 
@@ -753,7 +759,8 @@ static struct node_pages *open_segment(struct node_pages *pages, const struct mo
     p->read.replica = whole->read.replica;
     p->read.consistency = whole->read.consistency;
     p->read.page_rows_max = NODEI_SEGMENT_PAGE_ROWS;
-    p->taken_count = 1; /* invariant 7 */
+    p->taken_count = 1;                       /* invariant 7 */
+    p->may_repeat = pages->segments_max == 1; /* invariant 3 of segments.c */
     p->open = p->may_fetch_ahead = true;
 
     node_pages_begin(&p->pages, false);
@@ -802,6 +809,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->pages.open_segment = open_segment;
     p->pages.segments_max = NODEI_SEGMENTS_MAX;
     p->taken_count = 0;
+    p->may_repeat = true;
     p->may_fetch_ahead = cmd->row_limit == UINT64_MAX;
     p->is_fetching_ahead = false;
     p->open = true;

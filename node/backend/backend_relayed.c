@@ -21,6 +21,7 @@
 #include "node/checked/chunks.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/session/outcome.h"
 #include "node/session/write_checks.h"
 
 /* These sizes are those of backend_cluster.c. */
@@ -105,7 +106,7 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, bool wait
     struct node_backoff retries = {0};
     while (rc == BASE_OK &&
            (rc = session->node->backend->relay(session, &call, err)) == BASE_E_OVERLOADED &&
-           waits && nodei_await_retry(session, &retries)) {
+           waits && node_await_retry(session, &retries)) {
         base_err_clear(err);
         rc = BASE_OK;
     }

@@ -6,7 +6,8 @@
  *  2. Only the first `window` segments have reads. The window starts small, because the consumer
  *     may stop early.
  *  3. If the first page of a segment fails, which the concurrency may have caused, it is requested
- *     again, and the scan continues with one segment at a time.
+ *     again, and the scan continues with one segment at a time. The backend sees that in
+ *     `segments_max`, and only then waits for an overload to end.
  *  4. The window shrinks until WINDOW_BYTES_MAX holds that many of the largest page so far. */
 #include "node/backend/segments.h"
 
@@ -164,10 +165,11 @@ int nodei_segments_take(struct nodei_segments *s, struct base_slice *page, bool 
     const int rc = read->ops->take(read, page, &read->more, err);
     read->is_page_requested = rc == BASE_E_INTERRUPTED;
 
-    if (rc != BASE_OK && rc != BASE_E_INTERRUPTED && !segment->bytes && s->window_max > 1) {
+    if (rc != BASE_OK && rc != BASE_E_INTERRUPTED && !segment->bytes &&
+        s->whole->segments_max > 1) {
         for (size_t i = 0; i < s->count; i++) /* invariant 3 */
             close_segment(get_segment(s, i));
-        s->window_max = 1;
+        s->window_max = s->whole->segments_max = 1;
         base_err_clear(err);
         return nodei_segments_take(s, page, more, err);
     }

@@ -49,7 +49,8 @@ void nodei_ticket_init(struct nodei_ticket *ticket, const struct node_session *s
     ticket->inner =
         (struct repl_ticket){.ops = &ops,
                              .class = 5 * base_checksum(table_id, sizeof *table_id) + kind,
-                             .connection = (uintptr_t)session};
+                             .connection = (uintptr_t)session,
+                             .is_scan = kind == NODEI_TICKET_SCAN};
 }
 
 void nodei_ticket_submit(struct nodei_ticket *ticket)

@@ -11,6 +11,7 @@ struct node_session;
 
 enum nodei_ticket_kind {
     NODEI_TICKET_READ,
+    NODEI_TICKET_LOOKUP, /* by an index */
     NODEI_TICKET_SCAN,
     NODEI_TICKET_WRITE,
     NODEI_TICKET_PAXOS

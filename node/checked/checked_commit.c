@@ -34,6 +34,7 @@
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
+#include "node/session/outcome.h"
 #include "node/session/protocol.h"
 #include "node/session/sql_writes.h"
 
@@ -398,7 +399,7 @@ static int commit_chunk(struct commit *c, struct base_err *err)
 
     /* After BUSY nothing has been proposed. A load waits longer than the busy timeout. */
     while ((rc = run_transaction(c, err)) == BASE_E_BUSY &&
-           node_session_is_batch_unlogged(c->session) && nodei_await_retry(c->session, &retries))
+           node_session_is_batch_unlogged(c->session) && node_await_retry(c->session, &retries))
         base_err_clear(err);
 
     /* A joined range may be too large because of tombstones or new rows between two neighbours. */

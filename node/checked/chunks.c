@@ -16,6 +16,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/os/host.h"
+#include "node/session/outcome.h"
 #include "node/session/session.h"
 
 #define POLL_NS 10000000L /* an interrupt is noticed after so long */
@@ -53,7 +54,7 @@ static uint64_t get_retry_period_ns(const struct node_session *session)
                : nodei_get_busy_timeout_ns(session);
 }
 
-bool nodei_await_retry(struct node_session *session, struct node_backoff *retries)
+bool node_await_retry(const struct node_session *session, struct node_backoff *retries)
 {
     return node_back_off(retries, get_retry_period_ns(session), session->interrupted,
                          session->interrupt_ctx);
@@ -71,7 +72,7 @@ static int send_with_retries(struct node_session *session, const struct node_wri
     /* Replicas that have been too slow to respond may then count as down for a while. */
     while ((last == BASE_E_TIMEOUT || last == BASE_E_UNKNOWN ||
             (last == BASE_E_UNAVAILABLE && rc != last)) &&
-           nodei_await_retry(session, &retries))
+           node_await_retry(session, &retries))
         last = nodei_txn_send(session, write, &(struct base_err){0});
 
     if (last == BASE_OK)

@@ -15,12 +15,6 @@ struct node_write_request;
  * node with little memory has a lower limit, which it enforces over cassandra://. */
 size_t nodei_fit_chunk(const struct node_session *session, size_t size);
 
-/* Waits before the next attempt, for a random time that grows to about a second, and returns true.
- * Returns false if the session is interrupted, or has been trying for its busy timeout. A
- * transaction in unlogged mode tries for 15 times write_request_timeout instead, and any other
- * request to a standalone store is not repeated. */
-bool nodei_await_retry(struct node_session *session, struct node_backoff *retries);
-
 /* Like nodei_txn_send(), but repeats an unlogged write that is idempotent while the cluster is
  * overloaded or too slow. If write->may_overlap is set, it may instead return OK at once, and leave
  * the result to nodei_finish_chunk(). No earlier chunk may be unfinished. */

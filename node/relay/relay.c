@@ -244,7 +244,7 @@ bool node_relay_is_write(struct base_slice request)
            (request.data[0] == NODE_RELAY_WRITE || request.data[0] == NODE_RELAY_TRANSACT);
 }
 
-uint64_t node_relay_classify(struct base_slice request, struct base_uuid *table_id)
+uint64_t node_relay_classify(struct base_slice request, struct base_uuid *table_id, bool *is_scan)
 {
     struct base_reader in = base_reader(request);
     struct base_slice head, bytes;
@@ -257,8 +257,10 @@ uint64_t node_relay_classify(struct base_slice request, struct base_uuid *table_
     /* Two bytes precede both the command of a read and the condition of a write. */
     if (!base_get_raw(&in, 2, &bytes) || !base_get_bytes(&in, &bytes))
         return 0;
-    if (head.data[0] == NODE_RELAY_READ)
+    if (head.data[0] == NODE_RELAY_READ) {
+        *is_scan = model_command_is_scan(bytes);
         return model_command_classify(bytes, table_id);
+    }
     if (head.data[0] != NODE_RELAY_WRITE || !model_mutation_decode(&in, &first))
         return 0;
 

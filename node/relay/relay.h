@@ -28,8 +28,9 @@ bool node_relay_needs_loop(struct base_slice request);
 bool node_relay_is_write(struct base_slice request);
 enum { NODE_RELAY_MEMORY_FACTOR = 4 };
 /* Returns the class of an untrusted request for overload control (replication/core/overload.h),
- * and sets *table_id to its first table. Returns 0 if the request must not be shed. */
-uint64_t node_relay_classify(struct base_slice request, struct base_uuid *table_id);
+ * and sets *table_id to its first table. Sets *is_scan if it is a scan. Returns 0 if the request
+ * must not be shed. */
+uint64_t node_relay_classify(struct base_slice request, struct base_uuid *table_id, bool *is_scan);
 
 /* Prepares an untrusted request for one execution, which has no bound values. *out is allocated in
  * `arena` and borrows from `request`. Its `accesses`, and the statements of an alteration in its

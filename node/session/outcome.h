@@ -1,4 +1,4 @@
-/* The error code of an operation that fails after it has stored some of its writes. */
+/* The outcome of a failed request: whether it is repeated, and its code after a partial write. */
 #ifndef NODE_SESSION_OUTCOME_H
 #define NODE_SESSION_OUTCOME_H
 
@@ -6,7 +6,14 @@
 
 #include "base/err.h"
 
+struct node_backoff;
 struct node_session;
+
+/* Waits before the next attempt, for a random time that grows to about a second, and returns true.
+ * Returns false if the session is interrupted, or has been trying for its busy timeout. A
+ * transaction in unlogged mode tries for 15 times write_request_timeout instead, and any other
+ * request to a standalone store is not repeated. */
+bool node_await_retry(const struct node_session *session, struct node_backoff *retries);
 
 /* Returns true if node_txn_apply() has something to store. */
 bool node_txn_has_writes(const struct node_session *session);

@@ -39,14 +39,14 @@ int nodei_txn_send(struct node_session *session, const struct node_write_request
     if (session->txn.spill && !write->table)
         return nodei_spill_commit(session, write->order.flags, err);
 
-    /* Over plain CQL, an unlogged write is several requests, of which some may have succeeded. */
+    /* Each counter update of an unlogged write is a request of its own, and some may succeed. */
     const bool may_repeat = write->spec->logged || write->spec->mutation_count == 1 ||
                             !nodei_is_counter_write(session, write->table, write->spec);
 
     for (struct node_backoff retries = {0};;) {
         const struct node_backend *backend = session->node->backend;
         const int rc = backend->write(session, write, err);
-        if (rc == BASE_E_OVERLOADED && may_repeat && nodei_await_retry(session, &retries))
+        if (rc == BASE_E_OVERLOADED && may_repeat && node_await_retry(session, &retries))
             base_err_clear(err);
         else if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;
@@ -324,7 +324,7 @@ int nodei_transact_now(struct node_session *session, struct model_transaction *s
                 "CQL; use CQL BEGIN TRANSACTION");
 
         const int rc = backend->transact(session, spec, err);
-        if (rc == BASE_E_OVERLOADED && nodei_await_retry(session, &retries))
+        if (rc == BASE_E_OVERLOADED && node_await_retry(session, &retries))
             base_err_clear(err);
         else if (rc != BASE_E_CLOSED || session->node->backend == backend)
             return rc;

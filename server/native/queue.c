@@ -87,16 +87,16 @@ static void classify(struct serveri_queued *q)
     const struct head head = peek(q->conn, q->message);
     const struct cql_summary summary = summarize(q, &head);
     struct base_uuid table_id;
+    q->ticket.is_scan = summary.is_scan;
     const uint64_t hash = summary.hash ? summary.hash
                           : head.relayed.len
-                              ? node_relay_classify(head.relayed, &table_id)
+                              ? node_relay_classify(head.relayed, &table_id, &q->ticket.is_scan)
                               : base_slice_equal(head.text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST));
 
     q->ticket.class = hash ? hash * 4 + (q->message.opcode == CQL_OPCODE_BATCH ? 2u : 0u) +
                                  (q->message.body.len >= SERVERI_LONG_REQUEST)
                            : 0;
     q->ticket.statement = head.id.len == BASE_DIGEST_LEN ? base_get_le64(head.id.data) : 0;
-    q->ticket.is_scan = summary.is_scan;
 }
 
 static void describe(const struct repl_ticket *ticket, struct repl_shed *out)
@@ -106,7 +106,7 @@ static void describe(const struct repl_ticket *ticket, struct repl_shed *out)
     struct base_uuid table_id;
 
     snprintf(out->client, sizeof out->client, "%.63s", q->conn->address->text);
-    if (head.relayed.len && node_relay_classify(head.relayed, &table_id))
+    if (head.relayed.len && node_relay_classify(head.relayed, &table_id, &(bool){0}))
         repl_shed_set_table(get_repl(q->conn), table_id, out);
 
     const struct cql_summary summary = summarize(q, &head);

@@ -18,6 +18,7 @@ import time
 build, tmp, port = sys.argv[1:]
 SEED, TRIES = int(os.environ.get('RINGLET_TEST_SEED') or 1), int(os.environ.get('TRIES', 150))
 TIME_LIMIT = 60  # seconds; far longer than the timeouts below, to allow for a busy machine
+SYNC_KEY = b'RINGLET_SYNC'
 SUPPORTED = bytes.fromhex('0001 000b') + b'CQL_VERSION' + bytes.fromhex('0001 0005') + b'3.0.0'
 
 
@@ -190,6 +191,7 @@ class Refusing(Server):
     def __init__(self, errors, is_cassandra_4=False):
         super().__init__(None)
         self.errors, self.is_cassandra_4 = errors, is_cassandra_4
+        self.trigger = None  # bytes of the requests that get the errors, if these are not executions
 
     def serve(self, near):
         def message(one):
@@ -205,8 +207,10 @@ class Refusing(Server):
             while request := message(near):
                 far.sendall(request)
                 answer = message(far)
-                if request[4] == 10 and self.errors:
+                if self.errors and (self.trigger in request if self.trigger else request[4] == 10):
                     answer = frame(4, int.from_bytes(request[2:4], 'big'), 0, self.errors.pop(0))
+                if request[4] == 5 and self.is_cassandra_4:
+                    answer = answer.replace(SYNC_KEY, SYNC_KEY[::-1])
                 if request[4] == 9 and self.is_cassandra_4 and b'WRITETIME(c)' in request:
                     text = b'Cannot use selection function writeTime on non-frozen collection c'
                     answer = frame(4, int.from_bytes(request[2:4], 'big'), 0, bytes.fromhex('00002200') + len(text).to_bytes(2, 'big') + text)
@@ -219,6 +223,7 @@ def error(code, rest):
 
 READ = 'SELECT count(*) FROM k.t WHERE a = 1'
 WRITE = "INSERT INTO k.t(a, b, d) VALUES (1, 1, '1.50')"
+overloaded, timeout = error(0x1001, b''), error(0x1100, bytes.fromhex('0006 00000000 00000001 0006') + b'SIMPLE')
 digests = error(0x1200, bytes.fromhex('0006 00000002 00000002 00'))  # enough replicas responded, but not the one with the data
 for sql, errors, is_fine in (
         (READ, [digests], True), (READ, [digests, digests], False), (READ, [error(0x1200, bytes.fromhex('0006 00000001 00000002 00'))], False),
@@ -227,7 +232,7 @@ for sql, errors, is_fine in (
         (WRITE, [error(0x1100, bytes.fromhex('0006 00000000 00000001 0006') + b'SIMPLE')], False),
         # A retry would duplicate the elements of the list.
         ("INSERT INTO k.lists VALUES (1, '[1]')", [error(0x1100, bytes.fromhex('0006 00000000 00000001 0009') + b'BATCH_LOG')], False),
-        (READ, [error(0x1001, b'')], False)):  # overloaded, and there is no other node
+        (READ, [overloaded] * 3, True), (WRITE, [overloaded] * 3, True)):
     refusing = Refusing([])
     db = connect(refusing.port, 'protocol=4&timeout=60000')
     db.execute("SELECT ringlet_import('k')")
@@ -239,6 +244,30 @@ for sql, errors, is_fine in (
         assert not is_fine and 'says' in str(refused), (sql, errors, refused)
     assert not refusing.errors, (sql, errors)
     db.execute(sql).fetchall()
+    db.close()
+    refusing.stop()
+
+# The node applies these writes, whatever the proxy responds. One that might have been applied must not be repeated.
+# The bytes of 2021161080 are xxxx.
+INSERT_LIST = "SELECT ringlet_cql('UPDATE k.lists SET l = l + [1] WHERE a = 2')"
+for statements, trigger, errors, is_cassandra, left in (
+        (["INSERT INTO k.lists VALUES (3, '[1]')"], None, [overloaded] * 2, True, 1),
+        (["INSERT INTO k.lists VALUES (4, '[1]')"], None, [overloaded] * 2, False, 0),
+        ([INSERT_LIST], b'l + [1]', [overloaded] * 2, True, 1),
+        ([INSERT_LIST], b'l + [1]', [overloaded] * 2, False, 0),
+        (["SELECT ringlet_batch('unlogged')", "INSERT INTO k.lists VALUES (5, '[2021161080]'), (6, '[2021161080]')"], b'xxxx', [overloaded] * 2, False, 0),
+        (["SELECT ringlet_batch('unlogged')", "INSERT INTO k.lists VALUES (7, '[2021161080]'), (8, '[2021161080]')"], b'xxxx', [overloaded, timeout, timeout], False, 1)):
+    refusing = Refusing([], is_cassandra)
+    db = connect(refusing.port, 'protocol=4&timeout=60000')
+    db.execute("SELECT ringlet_import('k')")
+    refusing.trigger, refusing.errors = trigger, list(errors)
+    try:
+        for sql in statements:
+            db.execute(sql).fetchall()
+        assert not left, statements
+    except sqlite3.Error as unknown:
+        assert left and unknown.sqlite_errorname != 'SQLITE_BUSY', (statements, unknown)
+    assert len(refusing.errors) == left, (statements, refusing.errors)
     db.close()
     refusing.stop()
 

@@ -13,6 +13,7 @@
 #include "lsm/lsm.h"
 #include "model/row/read.h"
 #include "model/schema/schema.h"
+#include "node/backend/segments.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "replication/replication.h"
@@ -149,6 +150,41 @@ TEST(every_member_reads_what_any_wrote)
         ck_assert_int_eq(fixture_get(members[i].session, "s1", 1), -1);
     ck_assert_int_eq(fixture_get(members[2].session, "s2", 2), -1);
     ck_assert_int_eq(fixture_get(members[2].session, "s2", 4), 104);
+}
+
+static atomic_int segments_to_shed;
+
+__typeof__(repl_read_start) __real_repl_read_start, __wrap_repl_read_start;
+void __wrap_repl_read_start(struct repl *repl, struct repl_read *read)
+{
+    if (read->page_rows_max != NODEI_SEGMENT_PAGE_ROWS || segments_to_shed == 0) {
+        __real_repl_read_start(repl, read);
+        return;
+    }
+
+    segments_to_shed--;
+    read->outcome.rc = base_err_set(&read->outcome.err, BASE_E_OVERLOADED, REPL_SHED_TEXT);
+    read->done(read);
+}
+
+TEST(a_long_scan_waits_while_its_segments_are_shed)
+{
+    enum { ROWS = NODEI_FIRST_PAGE_ROWS + 500 };
+    struct node_session *session = members[0].session;
+    char sensor[16];
+    for (int i = 0; i < ROWS; i++) {
+        snprintf(sensor, sizeof sensor, "s%d", i / 100);
+        OK(node_txn_begin(session, &fixture.err));
+        OK(fixture_write(session, sensor, i, i));
+        if (i % 100 == 99) {
+            OK(node_txn_apply(session, &fixture.err));
+            node_txn_end(session);
+        }
+    }
+
+    segments_to_shed = 6;
+    ck_assert_int_eq(fixture_count(session), ROWS);
+    ck_assert_int_eq(segments_to_shed, 0);
 }
 
 TEST(a_transaction_is_one_batch)
