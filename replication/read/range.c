@@ -567,7 +567,8 @@ static void on_survey_done(struct repli_survey *survey, bool is_valid)
     uint64_t rows = 0;
     for (const struct slot *slot = range->head; slot; slot = slot->next)
         rows += slot->state == SLOT_READY ? slot->fetch->end.rows : 0;
-    range->may_survey = !survey->is_ranked && rows > survey->limits.rows_max / 2;
+    range->may_survey =
+        survey->is_shed || (!survey->is_ranked && rows > survey->limits.rows_max / 2);
 
     range_step(range);
 }
@@ -764,6 +765,10 @@ static int start_more_fetches(struct repli_range *range)
 {
     if (range->survey.nodes.fetches)
         return BASE_OK; /* invariant 5 */
+    if (range->survey.is_shed) {
+        range->survey.is_shed = false;
+        return base_err_set(&range->result.err, BASE_E_OVERLOADED, REPL_SHED_TEXT);
+    }
     if (range->may_survey && !range->head && plan_survey(range)) {
         repli_survey_start(&range->survey, range->deadline_ns);
         return BASE_OK;

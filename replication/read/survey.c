@@ -314,6 +314,16 @@ static int compare_pages(struct comparison *c)
     return BASE_OK;
 }
 
+/* Returns whether the nodes have refused the survey because of their load. They shed only the reads
+ * of coordinator-only nodes, so for a member one refusal is more likely a fault of that peer. */
+static bool is_shed(const struct repli_survey *s)
+{
+    size_t refusals = 0;
+    for (size_t i = 0; i < s->nodes.member_count; i++)
+        refusals += s->nodes.fetches[i] && s->nodes.fetches[i]->rc == BASE_E_OVERLOADED;
+    return refusals > !repli_is_coordinator_only(s->repl) && !(s->memory && s->memory->is_short);
+}
+
 static void finish(struct repli_survey *s)
 {
     struct comparison c = {.survey = s,
@@ -325,7 +335,9 @@ static void finish(struct repli_survey *s)
     base_buf_init(&c.body, REPLI_FRAME_SIZE_MAX);
     base_buf_init(&c.cut, REPLI_FRAME_SIZE_MAX);
 
-    const bool is_valid = c.pages && c.parts && c.plan && compare_pages(&c) == BASE_OK;
+    s->is_shed = is_shed(s);
+    const bool is_valid =
+        !s->is_shed && c.pages && c.parts && c.plan && compare_pages(&c) == BASE_OK;
 
     if (c.plan)
         repli_fetch_release(c.plan);

@@ -51,6 +51,7 @@ struct repli_survey {
 
     struct repli_node_set nodes;
     size_t pending;
+    bool is_shed;   /* it is invalid because of load, to which fetches of its ranges would add */
     uint64_t epoch; /* of the snapshot from which `nodes` was chosen */
 };
 /* Starts a survey, which takes at most a small part of the time until `deadline_ns`. `done` is

@@ -229,6 +229,19 @@ TEST(failures_do_not_agree_on_an_empty_result)
     rw_fini(&world);
 }
 
+TEST(a_shed_survey_does_not_fall_back_to_fetches)
+{
+    struct rw_result r;
+    begin();
+    for (size_t i = 0; i < NODES; i++)
+        world.nodes[i].store_rc = BASE_E_OVERLOADED;
+    cmd.filter_count = 1;
+    rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 1000, &r);
+    ck_assert_uint_le(count_store_reads(), NODES);
+    rw_expect_failure(&r, BASE_E_OVERLOADED, "");
+    rw_fini(&world);
+}
+
 /* One replica is leaving and another is down. The live two agree, but a later quorum need include
  * neither, so the read must repair the future replica. */
 TEST(a_read_of_a_moving_range_stays_monotonic)
