@@ -300,7 +300,8 @@ static void paxos_on_alive(struct repl *repl, struct base_uuid host_id)
 
 static bool paxos_idle(const struct repl *repl)
 {
-    return !repl->paxos->batches && !repl->paxos->proposal_count && !repl->paxos->transaction_count;
+    return !repl->paxos->batches && !repl->paxos->proposal_count &&
+           LIST_EMPTY(&repl->paxos->transactions);
 }
 
 bool repl_finish_commits(struct repl *repl)

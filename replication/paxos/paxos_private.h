@@ -252,7 +252,6 @@ struct repli_paxos {
         uint64_t delayed_until_ns; /* a transaction's DONE may be held back until then */
     } queues[REPLI_PAXOS_QUEUES];
     LIST_HEAD(, repli_txn) transactions; /* in progress (transaction.c) */
-    size_t transaction_count;
     size_t commit_count;             /* the writes of chosen values that DONE has yet to follow */
     LIST_HEAD(, repli_probe) probes; /* at most one for each member (probe.c) */
     uint64_t series_until_ns; /* a transaction that begins before then follows a commit closely */

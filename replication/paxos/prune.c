@@ -18,6 +18,8 @@
 /* The caches expire at multiples of this, so that one wake-up frees many instances. */
 #define DONE_CACHE_STEP_NS (UINT64_C(1) << 24)
 
+enum { COVERED_MAX = 16 };
+
 enum round_end {
     END_RELEASED, /* the promise is released */
     END_WRITTEN,  /* a majority has written the value */
@@ -33,6 +35,9 @@ struct repli_paxos_done_batch {
     struct base_buf entries;
     uint64_t beating;      /* the ballot of its last heartbeat, or 0 */
     size_t beating_end_at; /* the offset of that entry's enum round_end */
+    /* The ballots of its END_NONE_YET entries. Each costs the receiver a pass over its state. */
+    uint64_t covered[COVERED_MAX];
+    size_t covered_count;
 };
 
 static void free_batch(struct repli_paxos_done_batch *batch)
@@ -82,7 +87,11 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
     }
 
     /* The heartbeats for each part of a large transaction would fill a slow link. */
-    if (end == END_NOT_YET && ballot == batch->beating) {
+    for (size_t i = 0; end == END_NOT_YET && i < batch->covered_count; i++)
+        if (batch->covered[i] == ballot)
+            return;
+    if (end == END_NOT_YET && ballot == batch->beating && batch->covered_count < COVERED_MAX) {
+        batch->covered[batch->covered_count++] = ballot;
         batch->entries.data[batch->beating_end_at] = END_NONE_YET;
     } else if (base_buf_reserve(&batch->entries, 8 + 1 + 16 + 2 * BASE_VARINT_LEN_MAX + pkey.len) ==
                BASE_OK) {

@@ -38,7 +38,6 @@
 #include "replication/write/write.h"
 #include "ring/members.h"
 
-#define TRANSACTIONS_MAX 4096u
 /* The bytes of requests that may await a majority at once, of which each part counts for at least
  * PART_BYTES_MIN. More would exhaust the acceptors' admission limits and delay other requests. */
 #define OPEN_BYTES_MAX ((size_t)4 << 20)
@@ -86,7 +85,6 @@ static void unlist_transaction(struct repl *repl, struct repli_txn *t)
     repli_timer_disarm(repl, &t->retry_timer);
     repli_timer_disarm(repl, &t->straggler_timer);
     LIST_REMOVE(t, link);
-    repl->paxos->transaction_count--;
 }
 
 static void leave_queues(struct repli_txn *t)
@@ -923,14 +921,12 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
 struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity)
 {
     struct repli_paxos *subsystem = repl->paxos;
-    struct repli_txn *t =
-        subsystem->transaction_count < TRANSACTIONS_MAX ? calloc(1, sizeof *t) : NULL;
+    struct repli_txn *t = calloc(1, sizeof *t);
     if (!t)
         return NULL;
 
     t->repl = repl;
     LIST_INSERT_HEAD(&subsystem->transactions, t, link);
-    subsystem->transaction_count++;
 
     base_arena_init(&t->arena);
     t->parts = base_arena_zalloc(&t->arena, capacity * sizeof *t->parts);

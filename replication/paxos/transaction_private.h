@@ -135,8 +135,7 @@ struct repli_txn {
 
 /* Rounds and completion (transaction.c). */
 
-/* Returns a listed transaction with room for `capacity` parts, or NULL if memory or the limit on
- * transactions is exhausted. */
+/* Returns a listed transaction with room for `capacity` parts, or NULL if memory is exhausted. */
 struct repli_txn *repli_txn_new(struct repl *repl, size_t capacity);
 /* Appends a part, which copies the partition's key. Returns NOMEM on failure. */
 BASE_MUST int repli_txn_add_part(struct repli_txn *t, struct model_transaction_partition partition);

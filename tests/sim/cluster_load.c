@@ -211,7 +211,7 @@ static bool may_await_distant_turn(const struct cl_client *c)
     const struct cluster_world *w = c->load->w;
     const struct repli_paxos *paxos = c->node->repl->paxos;
     return c->request == CL_WRITE && w->options.dcs > 1 &&
-           (paxos->proposal_count || paxos->transaction_count) &&
+           (paxos->proposal_count || !LIST_EMPTY(&paxos->transactions)) &&
            w->now_ns - c->began_ns < 2 * c->timeout_ns + 9 * CLUSTER_S;
 }
 

@@ -7,6 +7,7 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
+#include "model/type/key.h"
 #include "replication/core/pieces.h"
 #include "replication/paxos/transaction_private.h"
 #include "tests/sim/cluster_wire.h"
@@ -525,6 +526,39 @@ TEST(client_that_dies_before_it_proposes_holds_its_partition_briefly)
     cluster_run(&w, w.options.config.write_timeout_ns);
     ck_assert(!is_any_partition_held());
     wt_write_fini(&t);
+    wt_end();
+}
+
+static unsigned passes;
+
+__typeof__(repli_instance_on_heartbeat) __real_repli_instance_on_heartbeat,
+    __wrap_repli_instance_on_heartbeat;
+void __wrap_repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *named,
+                                        uint64_t ballot, uint64_t ns, bool is_for_all)
+{
+    passes += is_for_all;
+    __real_repli_instance_on_heartbeat(repl, named, ballot, ns, is_for_all);
+}
+
+/* Pairs of parts alternate between two ballots, or each pair has its own. */
+TEST_LOOP(heartbeats_need_few_passes_over_the_instances, 0, 2)
+{
+    start_cluster(1);
+    struct repl *repl = w.nodes[NEAR].repl;
+    const uint8_t key[] = {1, 1};
+    struct base_buf pkey;
+    base_buf_init(&pkey, 64);
+    ck_assert_int_eq(model_pkey_put(base_slice(key, sizeof key), &pkey), BASE_OK);
+
+    repli_event_begin(repl);
+    for (uint64_t part = 0; part < 2048; part++)
+        repli_paxos_send_heartbeat(repl, repl->config.host_id, 1 + part / 2 % (_i ? 1024 : 2),
+                                   &wt_table->id, base_buf_view(&pkey), CLUSTER_S);
+    repli_event_end(repl);
+    cluster_run(&w, CLUSTER_S);
+
+    ck_assert_uint_eq(passes, _i ? 16 : 2);
+    base_buf_fini(&pkey);
     wt_end();
 }
 
