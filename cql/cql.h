@@ -21,7 +21,7 @@ size_t cql_split(struct base_slice script);
 /* Returns true if a word or a quoted name in `text` spells the identifier `name`. */
 bool cql_has_name(struct base_slice text, struct base_slice name);
 
-/* Summarizes untrusted text in a bounded time, without allocating. `keyspace` is that of an
+/* Summarizes untrusted text from its first tokens, without allocating. `keyspace` is that of an
  * unqualified table, and may be empty. The result points into both. */
 struct cql_summary cql_summarize(struct base_slice text, struct base_slice keyspace);
 /* Returns the summary's table, or NULL. */

@@ -7,7 +7,7 @@
 #include "cql/parse/parse.h"
 #include "model/schema/schema.h"
 
-enum { TEXT_LEN_MAX = 2048 /* bytes that are examined */, NAME_LEN_MAX = 256 };
+enum { TEXT_LEN_MAX = 2048 /* bytes that are examined after the verb */, NAME_LEN_MAX = 256 };
 
 static bool is_data_statement(int kind)
 {
@@ -22,13 +22,16 @@ static struct base_slice get_text(struct cqli_token token)
 
 struct cql_summary cql_summarize(struct base_slice text, struct base_slice keyspace)
 {
-    struct cqli_lexer lexer = {text.data,
-                               text.data + (text.len < TEXT_LEN_MAX ? text.len : TEXT_LEN_MAX)};
+    struct cqli_lexer lexer = {text.data, text.data + text.len};
     struct cqli_token token = text.len ? cqli_lex(&lexer) : (struct cqli_token){0};
     struct cql_summary summary = {.keyspace = keyspace};
     const int verb = token.kind;
     if (!is_data_statement(verb))
         return summary;
+
+    /* The limit counts from the verb, or else a long comment would hide the statement. */
+    if (lexer.limit - lexer.cursor > TEXT_LEN_MAX)
+        lexer.limit = lexer.cursor + TEXT_LEN_MAX;
 
     /* The table follows one of three keywords, and may be qualified. */
     while (token.kind > CQLI_TOKEN_END && token.kind != CQLI_TK_FROM &&

@@ -281,4 +281,9 @@ TEST(summaries_group_statements_by_table_and_kind)
         }
     }
     ck_assert_uint_eq(cql_summarize(S("CREATE TABLE t (p int PRIMARY KEY)"), S("k")).hash, 0);
+
+    char commented[5000];
+    snprintf(commented, sizeof commented, "/* %4000d */ %s", 0, groups[1][0]);
+    ck_assert_uint_eq(cql_summarize(S(commented), S("k")).hash,
+                      cql_summarize(S(groups[1][0]), S("k")).hash);
 }
