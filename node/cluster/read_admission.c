@@ -10,7 +10,8 @@
  *     EXEMPT_BYTES.
  *  3. `on_resume` is called only from the timer, never from within a call made by a read.
  *  4. A small read that its statement consumes at once is exempt from invariant 1. It then counts
- *     for a client of its own, so that a stream of them cannot starve the read that they pass. */
+ *     for a client of its own, so that a stream of them cannot starve the read that they pass.
+ *     It passes only if its client takes responses, and if it need not wait for others' memory. */
 #include "node/cluster/read_admission.h"
 
 enum { SMALL_BYTES = 64 << 10, ROWS_PER_CLOCK_CHECK = 64 /* rows between two clock checks */ };
@@ -120,7 +121,9 @@ bool nodei_read_try_reserve(struct nodei_read_admission *admission,
 
     const struct nodei_read_ticket *first = TAILQ_FIRST(&reader->waiting);
     if (ticket->may_overtake && !ticket->is_admitted && bytes <= EXEMPT_BYTES && first &&
-        (first->wanted == 0 || first->wanted > EXEMPT_BYTES))
+        (first->wanted == 0 || first->wanted > EXEMPT_BYTES) &&
+        (!reader->may_read || reader->may_read(reader, bytes)) &&
+        has_budget(admission, &admission->overtakers, bytes))
         reader = ticket->reader = &admission->overtakers; /* invariant 4 */
 
     if (!ticket->is_admitted &&

@@ -161,6 +161,26 @@ TEST(client_with_unread_responses_waits)
     tear_down(&f);
 }
 
+TEST(client_with_unread_responses_does_not_overtake)
+{
+    struct fixture f;
+    struct node_reader a = {.may_read = may_read};
+    set_up(&f, 8 * MIB);
+    struct read large = read_of(&f, &a, NULL), first = large, second = large;
+    first.place.may_overtake = second.place.may_overtake = true;
+
+    reads_answers = false;
+    ck_assert(!nodei_read_try_reserve(&f.admission, &large.place, MIB));
+    ck_assert(!nodei_read_try_reserve(&f.admission, &first.place, 100));
+    reads_answers = true;
+    ck_assert(nodei_read_try_reserve(&f.admission, &second.place, 100));
+
+    nodei_read_release(&f.admission, &large.place);
+    nodei_read_release(&f.admission, &first.place);
+    nodei_read_release(&f.admission, &second.place);
+    tear_down(&f);
+}
+
 TEST(long_work_takes_turns)
 {
     struct fixture f;
