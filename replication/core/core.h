@@ -381,8 +381,8 @@ struct repl {
     /* The round trip to the most distant live member, without the time in its queues. */
     uint64_t round_trip_ns;
     /* The lower quartile of the recent latencies of peers. Load raises it, but one slow peer does
-     * not. */
-    uint64_t usual_latency_ns;
+     * not. It was last updated at `usual_latency_at_ns`. */
+    uint64_t usual_latency_ns, usual_latency_at_ns;
     struct repli_placement_entry placements[REPLI_PLACEMENTS_MAX];
     size_t placement_count;
     /* Addresses that are neither in the configuration nor in the ring (addresses.h). */

@@ -9,7 +9,7 @@
  * then reads its sockets again, so that the backlog is here, where its age is known.
  *
  * Invariants:
- *  1. A ticket never passes a waiting ticket of its class.
+ *  1. A new ticket never passes a waiting ticket of its class.
  *  2. While a ticket waits, the timer is armed for at most TICK_NS.
  *  3. A class that is neither running nor waiting is idle. At most IDLE_MAX of those are kept. */
 #include "replication/core/overload.h"
@@ -56,6 +56,11 @@ struct repli_request_class {
     double average_share; /* likewise of repl_permit.share */
     uint64_t started_ns;  /* when its latest request started */
     bool is_scan;
+    /* Its clients and connections, by repl_permit.senders. Those with equal hashes count as one. */
+    struct sender {
+        uint32_t running : 31;
+        uint32_t was_slow : 1; /* the last request that ended had missed the target */
+    } senders[2][UINT8_MAX + 1];
 };
 
 struct repli_overload {
@@ -232,6 +237,14 @@ static bool may_start(const struct repl *repl, const struct repli_request_class 
     return running < (has_memory ? class->limit : LIMIT_MIN);
 }
 
+/* Sets permit->senders for a ticket. */
+static void hash_senders(const struct repl_ticket *ticket, struct repl_permit *permit)
+{
+    const uint64_t factor = UINT64_C(0x9e3779b97f4a7c15), client = (ticket->client + 1) * factor;
+    permit->senders[0] = (uint8_t)(client >> 56);
+    permit->senders[1] = (uint8_t)((client + ticket->connection) * factor >> 56);
+}
+
 static void start(struct repl *repl, struct repli_request_class *class, struct repl_ticket *ticket,
                   uint64_t now_ns)
 {
@@ -241,11 +254,41 @@ static void start(struct repl *repl, struct repli_request_class *class, struct r
     class->running++;
     class->started_ns = now_ns;
     ticket->permit = (struct repl_permit){.class = class, .started_ns = now_ns};
+    hash_senders(ticket, &ticket->permit);
+    for (size_t i = 0; i < BASE_COUNT(ticket->permit.senders); i++)
+        class->senders[i][ticket->permit.senders[i]].running++;
     ticket->ops->start(ticket);
 
     o->slice_used_ns += read_clock(repl) - now_ns;
     if (o->slice_used_ns >= SLICE_NS)
         wake_within(repl, 1);
+}
+
+/* Stuck requests can also use up the probes of may_start(). A class therefore reserves LIMIT_MIN
+ * more probes for connections that have no part in its delay, and as many for such clients. Starts
+ * one of those. The reserve is shared, so many connections with one request each gain no more. */
+static void start_bystander(struct repl *repl)
+{
+    const uint64_t now_ns = read_clock(repl);
+    struct repli_ticket_queue *statement;
+
+    LIST_FOREACH (statement, &repl->overload->statements, statement_link) {
+        struct repl_ticket *ticket = TAILQ_FIRST(&statement->tickets);
+        const struct repli_request_class *class = get_class(ticket);
+        if (class->is_scan || now_ns <= class->started_ns + PROBE_NS)
+            continue;
+
+        hash_senders(ticket, &ticket->permit);
+        const struct sender client = class->senders[0][ticket->permit.senders[0]],
+                            connection = class->senders[1][ticket->permit.senders[1]];
+        const double reserve = !client.running && !client.was_slow           ? 2 * LIMIT_MIN
+                               : !connection.running && !connection.was_slow ? LIMIT_MIN
+                                                                             : 0;
+        if (reserve > 0 && (double)class->running < 2 * class->limit + reserve) {
+            start(repl, dequeue(repl->overload, ticket), ticket, now_ns);
+            return;
+        }
+    }
 }
 
 /* Starts one request of each class in turn, until the slice is used or no class may start one. */
@@ -347,8 +390,9 @@ static double get_target_ns(const struct repl *repl, const struct repli_request_
 }
 
 /* Changes the limit by target / latency - 1, so that one round of requests multiplies it by target
- * / latency. For example, 100 requests that take twice the target leave a limit of 50. */
-static void adjust_limit(const struct repl *repl, struct repli_request_class *class,
+ * / latency. For example, 100 requests that take twice the target leave a limit of 50. Returns
+ * whether the request has missed the target. */
+static bool adjust_limit(const struct repl *repl, struct repli_request_class *class,
                          uint64_t latency_ns)
 {
     const double running = count_running(repl->overload, class),
@@ -364,6 +408,7 @@ static void adjust_limit(const struct repl *repl, struct repli_request_class *cl
         class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step, LIMIT_MIN);
     else if (class->limit < tested)
         class->limit += step;
+    return step < 0;
 }
 
 void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has_run)
@@ -374,9 +419,13 @@ void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has
 
     struct repli_overload *o = repl->overload;
     BASE_ASSERT(class->running > 0 && o->running > 0);
-    if (has_run) {
-        adjust_limit(repl, class, read_clock(repl) - permit->started_ns);
+    const bool is_slow =
+        has_run && adjust_limit(repl, class, read_clock(repl) - permit->started_ns);
+    if (has_run)
         class->average_share += (permit->share - class->average_share) / 8;
+    for (size_t i = 0; i < BASE_COUNT(permit->senders); i++) {
+        class->senders[i][permit->senders[i]].running--;
+        class->senders[i][permit->senders[i]].was_slow = is_slow;
     }
 
     permit->class = NULL;
@@ -438,10 +487,12 @@ static void shed_old(struct repl *repl, struct repli_ticket_queue *statement)
          ticket = next) {
         next = TAILQ_NEXT(ticket, link);
         statement->parent->is_shedding = true;
-        shed = shed ? shed : find_shed(repl, ticket);
-        shed->count++;
-        shed->last_ns = repli_now(repl);
         repl->stats.requests_shed++;
+        if (!repl->closing) { /* `describe` may need a subsystem that has been closed */
+            shed = shed ? shed : find_shed(repl, ticket);
+            shed->count++;
+            shed->last_ns = repli_now(repl);
+        }
 
         repl_ticket_cancel(repl, ticket);
         ticket->ops->refuse(ticket);
@@ -460,6 +511,7 @@ static void on_timer(struct repl *repl, struct repli_timer *timer)
             next = LIST_NEXT(queue, statement_link);
             shed_old(repl, queue);
         }
+        start_bystander(repl);
     }
 
     start_waiting(repl);

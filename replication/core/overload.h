@@ -25,6 +25,7 @@ struct repl_ticket;
 struct repl_permit {
     struct repli_request_class *class;
     uint64_t started_ns; /* monotonic */
+    uint8_t senders[2];  /* hashes of its client and of its connection */
     /* The owner may set this to the fraction of some budget that the request has needed. If it is
      * usually 0.01, for example, the class runs at most 100 requests at once. */
     double share;

@@ -74,6 +74,14 @@ static void unlink_call(struct repl *repl, struct repli_call *call)
     repli_timer_disarm(repl, &call->timer);
 }
 
+/* Returns repl->usual_latency_ns, which fades to 0 within two seconds without a sample. A node that
+ * goes quiet after an overload thus forgets it. */
+static uint64_t get_usual_latency_ns(const struct repl *repl)
+{
+    const uint64_t steps = (repli_now(repl) - repl->usual_latency_at_ns) >> 27;
+    return steps < 16 ? repl->usual_latency_ns - repl->usual_latency_ns / 16 * steps : 0;
+}
+
 /* Moves repl->usual_latency_ns one step towards the latency of a call. It is three times as large
  * downwards as upwards, so the estimate settles where a quarter of the samples are smaller. */
 static void observe_latency(struct repl *repl, const struct repli_call *call)
@@ -82,7 +90,14 @@ static void observe_latency(struct repl *repl, const struct repli_call *call)
     if (call->lane == REPL_LANE_GOSSIP || call->is_held || call->advanced_ns)
         return;
 
-    if (repli_now(repl) - call->sent_ns > *usual_ns)
+    /* A sample that confirms the old value also keeps it from fading. */
+    const uint64_t latency_ns = repli_now(repl) - call->sent_ns,
+                   faded_ns = get_usual_latency_ns(repl);
+    if (latency_ns < *usual_ns)
+        *usual_ns = latency_ns > faded_ns ? latency_ns : faded_ns;
+    repl->usual_latency_at_ns = repli_now(repl);
+
+    if (latency_ns > *usual_ns)
         *usual_ns += *usual_ns / 64 + 1000;
     else
         *usual_ns -= *usual_ns / 22;
@@ -90,9 +105,9 @@ static void observe_latency(struct repl *repl, const struct repli_call *call)
 
 uint64_t repli_stretch_for_load(const struct repl *repl, uint64_t delay_ns, uint64_t limit_ns)
 {
-    const uint64_t load_ns = repl->usual_latency_ns > repl->round_trip_ns
-                                 ? 8 * (repl->usual_latency_ns - repl->round_trip_ns)
-                                 : 0;
+    const uint64_t usual_ns = get_usual_latency_ns(repl);
+    const uint64_t load_ns =
+        usual_ns > repl->round_trip_ns ? 8 * (usual_ns - repl->round_trip_ns) : 0;
     const uint64_t stretched_ns = load_ns < limit_ns ? load_ns : limit_ns;
     return stretched_ns > delay_ns ? stretched_ns : delay_ns;
 }

@@ -54,6 +54,7 @@ static void refuse(struct repl_ticket *ticket)
 
 static void describe(const struct repl_ticket *ticket, struct repl_shed *out)
 {
+    ck_assert(!w.nodes[0].repl->closing);
     snprintf(out->client, sizeof out->client, "client %d", (int)ticket->client);
     snprintf(out->table, sizeof out->table, "ks.t%d", (int)ticket->class);
 }
@@ -193,6 +194,67 @@ TEST(stuck_requests_do_not_stop_their_class)
     cluster_run(&w, CLUSTER_S);
 
     ck_assert_uint_eq(count_jobs(0, 2, DONE, CLUSTER_S), 1800);
+}
+
+/* The stuck requests come from one connection, from 30 of the bystander's own address, or from new
+ * connections of another address. The bystander reads once a second. */
+TEST_LOOP(stuck_requests_spare_an_occasional_client, 0, 3)
+{
+    size_t first = 0, served = 0;
+    for (unsigned step = 0; step < 9000; step++) {
+        first = step == 6000 ? job_count : first;
+        submit(1, _i == 2 ? 2 : 1,
+               _i == 0   ? 1
+               : _i == 1 ? 1 + step % 30
+                         : 1 + step,
+               0, 5 * CLUSTER_S);
+        if (step >= 6000 && step % 100 == 0)
+            submit(1, 1, 0, 0, CLUSTER_MS);
+        cluster_run(&w, 10 * CLUSTER_MS);
+    }
+
+    for (const struct job *job = jobs + first; job < jobs + job_count; job++)
+        served += !job->ticket.connection && job->state == DONE && job->took_ns < 250 * CLUSTER_MS;
+    ck_assert_uint_eq(served, 30);
+}
+
+/* Every job has a client and a connection of its own, and takes 1 ms or 200 ms of the server. */
+TEST_LOOP(many_connections_do_not_escape_the_limit, 0, 2)
+{
+    const uint64_t work_ns = (_i ? 200 : 1) * CLUSTER_MS;
+    size_t running_max = 0;
+    for (unsigned ms = 0; ms < 30000; ms++) {
+        for (unsigned i = 0; i < 2; i++)
+            submit(1, job_count, job_count, work_ns, 0);
+        cluster_run(&w, CLUSTER_MS);
+        if (ms > 10000 && server_free_ns > w.now_ns + running_max * work_ns)
+            running_max = (server_free_ns - w.now_ns) / work_ns;
+    }
+
+    ck_assert_uint_le(running_max, _i ? 16 : 300);
+}
+
+TEST(closing_refuses_the_waiting_tickets)
+{
+    static const struct repl_ticket_ops ops = {start, refuse, describe};
+    jobs->ticket.ops = &ops;
+    repl_ticket_enqueue(get_repl(), &jobs->ticket);
+    cluster_node_stop(&w.nodes[0]);
+
+    ck_assert_int_eq(jobs->state, REFUSED);
+}
+
+TEST(the_usual_latency_fades_on_a_quiet_node)
+{
+    struct repl *repl = get_repl();
+    repl->usual_latency_ns = CLUSTER_S;
+    repl->usual_latency_at_ns = repli_now(repl);
+    ck_assert_uint_eq(repli_stretch_for_load(repl, 1, CLUSTER_S), CLUSTER_S);
+
+    cluster_run(&w, 4 * CLUSTER_S);
+    repli_event_begin(get_repl());
+    ck_assert_uint_eq(repli_stretch_for_load(repl, 1, CLUSTER_S), 1);
+    repli_event_end(repl);
 }
 
 TEST(round_trips_to_another_region_are_no_load)
