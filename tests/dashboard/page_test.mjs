@@ -173,6 +173,16 @@ const tests = {
         await sees(page, /the history of .*127.0.0.2.* is missing/);
     },
 
+    async 'a node that sheds load is shown with its clients and tables'() {
+        const page = await newPage();
+        const status = await api('status');
+        const cause = 'requests that could not start in time were refused: 7 of 192.0.2.1 for lab.t';
+        status.nodes[1].degraded = [{ state: 'shedding_load', cause, remedy: 'Send fewer.' }];
+        await page.route(/v1\/status/, route => route.fulfill({ json: status }));
+        await page.goto(url);
+        await sees(page, `${status.nodes[1].address} is degraded (shedding_load): ${cause}`);
+    },
+
     async 'histories that were sampled at different moments add up'() {
         const page = await newPage();
         await page.goto(url);

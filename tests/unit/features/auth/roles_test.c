@@ -13,6 +13,7 @@
 #include "tests/lib/ck.h"
 #include "tests/unit/node/cluster/loop_client.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -142,6 +143,39 @@ TEST(statements)
     loop_run(&su, "CREATE ROLE IF NOT EXISTS bob WITH PASSWORD = 'other'");
     logs_in("bob", "geheim", true);
     ck_assert_str_eq(loop_run(&su, "LIST USERS"), "bob|true|ALL\ncassandra|true|ALL\n");
+}
+
+static struct authi_hash hashes[8];
+static char hash_order[BASE_COUNT(hashes) + 1];
+static atomic_size_t hashes_done;
+
+static void note_hash(struct authi_hash *hash)
+{
+    hash_order[hashes_done] = (char)(hash->matches ? '0' + (hash - hashes) : '?');
+    hashes_done++;
+}
+
+/* Queues the hashes of two addresses, which have seemingly waited for three seconds. */
+static void queue_hashes(void *node, struct repl *repl)
+{
+    (void)repl;
+    for (size_t i = 0; i < BASE_COUNT(hashes); i++) {
+        hashes[i] = (struct authi_hash){.password = "ringlet",
+                                        .stored = HASH_OF_RINGLET,
+                                        .client = i < 6 ? "crowd" : "other",
+                                        .done = note_hash};
+        authi_hash_start(node, &hashes[i]);
+        hashes[i].queued_ns -= UINT64_C(3000000000);
+    }
+}
+
+/* The newest clients are still waiting. If the oldest came first, all would give up in turn. */
+TEST(a_standing_queue_serves_all_logins_newest_first)
+{
+    struct node *node = daemons[0].node;
+    OK(node_run_on_loop(node, queue_hashes, node, &fixture.err));
+    UNTIL(hashes_done == BASE_COUNT(hashes), "a hash was lost");
+    ck_assert_str_eq(hash_order, "07654321");
 }
 
 TEST(hashed_passwords)
