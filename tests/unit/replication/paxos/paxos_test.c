@@ -704,6 +704,38 @@ static void run_seed(uint64_t seed)
     wt_end();
 }
 
+static const struct repl *rolled_back;
+
+/* The node `rolled_back` is suspected only while it has a value, so its promise counts in full. */
+bool __real_repli_rollback_is_suspected(const struct repl *repl);
+bool __wrap_repli_rollback_is_suspected(const struct repl *repl);
+bool __wrap_repli_rollback_is_suspected(const struct repl *repl)
+{
+    if (repl == rolled_back)
+        BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
+            if (i->accepted)
+                return true;
+    return __real_repli_rollback_is_suspected(repl);
+}
+
+/* A replica that is rolled back while an ACCEPT is in flight may have forgotten a higher promise.
+ * Its acceptance must not complete a majority while another replica is silent. */
+TEST_LOOP(acceptance_of_a_rolled_back_replica_is_partial, 0, 2)
+{
+    struct wt_write t;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = 1});
+    wt_start_all();
+    cluster_run(&w, 10 * CLUSTER_S);
+    wt_isolate(2, true);
+    rolled_back = _i ? w.nodes[1].repl : NULL;
+
+    begin_cas(&t, 0, 1, NULL, "a", BASE_CL_ONE);
+    ck_assert_msg((wt_finish(&t) == BASE_OK) == !rolled_back, "%s", wt_outcome.err.text);
+    rolled_back = NULL;
+    wt_write_fini(&t);
+    wt_end();
+}
+
 TEST_LOOP(linearizable, 0, 5)
 {
     uint64_t seed, upto;
