@@ -18,9 +18,9 @@
  *    not understand, such as 'true' for a boolean (vtab/read/filter.c).
  * 3. A used term is omitted from SQLite's own tests only if the cursor evaluates it exactly. On a
  *    text column that depends on the affinity of the other operand, which is not reported, so only
- *    terms with a text literal are omitted there. SQLite also retests terms past the 16th
- *    (retested.c). An equality selects one text at most, because xFilter refuses a number that
- *    could equal several.
+ *    terms with a text literal, and the equalities of a key lookup, are omitted there. SQLite also
+ *    retests terms past the 16th (retested.c). An equality selects one text at most, because
+ *    xFilter refuses a number that could equal several.
  * 4. LIMIT and OFFSET are hints for the size of the first read. SQLite always applies them itself:
  *    it offers them even when it still has to filter rows, as for (c, d) > (?, ?), and version 3.40
  *    offers them to each arm of a compound.
@@ -107,6 +107,20 @@ static bool use_constraint(struct planner *p, int i)
 
 /* Key lookups. */
 
+/* Like use_constraint(), for an equality on a column of the key that is looked up.
+ *
+ * The lookup finds only a text that has the operand's bytes, which is equal under any affinity and
+ * collation. A number is refused, and a BLOB, NULL or invalid text finds nothing. That does not
+ * hold for a numeric literal, which is converted, nor in UTF-16, whose conversion may replace
+ * characters. */
+static bool use_key_equality(struct planner *p, int i)
+{
+    const bool in = use_constraint(p, i);
+    if (!p->info->aConstraintUsage[i].omit && !literal_operand(p, i))
+        p->info->aConstraintUsage[i].omit = vtabi_host_is_utf8(p->table->host);
+    return in;
+}
+
 /* Chooses a KEY plan for = or IN on ringlet_key or ringlet_key_hex. Returns false otherwise. */
 static bool try_row_key_plan(struct planner *p)
 {
@@ -163,7 +177,7 @@ static bool try_partition_plan(struct planner *p)
     append_text(p, "partition ");
     for (size_t i = 0; i < schema->partition_key_count; i++) {
         int column = p->binding->partition[i];
-        bool in = use_constraint(p, vtabi_find_equality(p, column));
+        bool in = use_key_equality(p, vtabi_find_equality(p, column));
         p->reads_many_partitions |= in || vtabi_has_signed_zeros(schema->columns[i].type);
         append_text(p, i ? "," : "");
         append_column(p, column, in ? "=in" : "=");
@@ -177,7 +191,7 @@ static bool try_partition_plan(struct planner *p)
             use_range_bounds(p, column);
             break;
         }
-        bool in = use_constraint(p, i);
+        bool in = use_key_equality(p, i);
         const struct model_type *type =
             schema->columns[schema->partition_key_count + p->plan.prefix_count].type;
         is_single_row &= !in && !vtabi_has_signed_zeros(type);

@@ -96,3 +96,27 @@ INSERT INTO amounts VALUES ('7', '1');
 INSERT INTO mixed VALUES ('7', '1.0');
 SELECT count(*) FROM amounts CROSS JOIN mixed ON b = p AND a = q WHERE amounts.allow_filtering = 1;
 SELECT count(*) FROM amounts CROSS JOIN mixed ON b = +p AND a = q WHERE amounts.allow_filtering = 1;
+-- SQLite does not test a text key again, so the lookup must be exact. The two lists are equal in each row.
+CREATE VIRTUAL TABLE words USING ringlet(keyspace='lab', p TEXT, q ASCII, c VARCHAR, n INT, PRIMARY KEY ((p, q), c));
+CREATE TABLE plain(p TEXT, q TEXT, c TEXT, n INT);
+INSERT INTO plain VALUES ('a', 'a', 'a', 1), ('A', 'A', 'A', 2), ('a ', 'a ', 'a ', 3), ('5', '5', '5', 4), ('05', '05', '05', 5), ('é', 'a', 'é', 6),
+  (CAST(x'610062' AS TEXT), CAST(x'610062' AS TEXT), CAST(x'610062' AS TEXT), 7), ('a', 'a', '', 8), (char(65533), 'a', char(65533), 9), ('"a"', 'a', 'a', 10);
+INSERT INTO words SELECT * FROM plain;
+CREATE TABLE probes(x, numeric_x NUMERIC, folded_x TEXT COLLATE NOCASE);
+INSERT INTO probes(x) VALUES ('a'), ('A'), ('a '), ('5'), ('05'), ('é'), (CAST(x'610062' AS TEXT)), (CAST(x'6100' AS TEXT)), (''), (x'61'), (x''), (NULL),
+  (CAST(x'c3' AS TEXT)), (CAST(x'eda080' AS TEXT)), ('0x61'), (printf('%.70000c', 'a'));
+UPDATE probes SET folded_x = x, numeric_x = iif(x IN ('5', '05'), NULL, x);
+SELECT rowid, (SELECT group_concat(n) FROM words WHERE p = x AND q = x AND c = x), (SELECT group_concat(n) FROM plain WHERE p = x AND q = x AND c = x) FROM probes;
+SELECT rowid, (SELECT sum(n) FROM words WHERE p IS x AND q = 'a'), (SELECT sum(n) FROM plain WHERE p IS x AND q = 'a') FROM probes;
+SELECT rowid, (SELECT sum(n) FROM words WHERE p = 'a' AND q = 'a' AND c = numeric_x), (SELECT sum(n) FROM plain WHERE p = 'a' AND q = 'a' AND c = numeric_x) FROM probes;
+-- The same holds for outer joins, lists, row values, JSON and another column's collation.
+SELECT (SELECT count(*) || ' ' || sum(n) FROM probes LEFT JOIN words ON p = x AND q = x), (SELECT count(*) || ' ' || sum(n) FROM probes LEFT JOIN plain ON p = x AND q = x);
+SELECT (SELECT count(*) FROM probes LEFT JOIN words ON p = x AND q = x WHERE c IS x), (SELECT count(*) FROM probes LEFT JOIN plain ON p = x AND q = x WHERE c IS x);
+SELECT (SELECT sum(n) FROM words WHERE p IN (SELECT x FROM probes) AND q IN ('a', 5, x'41', NULL) AND c IN (SELECT x FROM probes)),
+  (SELECT sum(n) FROM plain WHERE p IN (SELECT x FROM probes) AND q IN ('a', 5, x'41', NULL) AND c IN (SELECT x FROM probes));
+SELECT (SELECT sum(n) FROM words WHERE (p, q) IN (SELECT x, x FROM probes)), (SELECT sum(n) FROM plain WHERE (p, q) IN (SELECT x, x FROM probes));
+SELECT (SELECT sum(n) FROM words WHERE p = json_quote(x) AND q = x), (SELECT sum(n) FROM plain WHERE p = json_quote(x) AND q = x) FROM probes WHERE rowid = 1;
+SELECT (SELECT sum(n) FROM probes CROSS JOIN words ON p = folded_x AND q = x), (SELECT sum(n) FROM probes CROSS JOIN plain ON p = folded_x AND q = x);
+SELECT (SELECT sum(n) FROM probes CROSS JOIN words ON folded_x = p AND q = 'a' AND allow_filtering = 1), (SELECT sum(n) FROM probes CROSS JOIN plain ON folded_x = p AND q = 'a');
+-- A number from a column is still refused.
+SELECT count(*) FROM untyped CROSS JOIN words ON p = x AND q = 'a';
