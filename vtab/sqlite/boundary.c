@@ -25,11 +25,15 @@
 SQLITE_EXTENSION_INIT3
 
 #define SENTINEL_SCHEMA "ringlet_transaction"
+#define LOCK_SQL "PRAGMA " SENTINEL_SCHEMA ".user_version"
 #define PAGE_SIZE_BYTES 512
 
-static bool exec_sql(sqlite3 *db, const char *sql)
+/* Compiles a pragma whose effect does not need it to run. */
+static void compile_pragma(sqlite3 *db, const char *sql)
 {
-    return sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK;
+    sqlite3_stmt *pragma = NULL;
+    (void)sqlite3_prepare_v2(db, sql, -1, &pragma, NULL);
+    sqlite3_finalize(pragma);
 }
 
 /* Returns SQLITE_TXN_*, or -1 if the database is not attached. */
@@ -45,15 +49,18 @@ static unsigned get_data_version(sqlite3 *db)
     return version;
 }
 
-static sqlite3_file *get_file(sqlite3 *db)
+/* Returns the file of the database, or NULL if it has none or the application has replaced the
+ * database with one of its own. */
+static sqlite3_file *get_own_file(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
     sqlite3_file *file = NULL;
     (void)sqlite3_file_control(db, SENTINEL_SCHEMA, SQLITE_FCNTL_FILE_POINTER, &file);
-    return file;
+    return file && sentinel->original && file->pMethods == sentinel->original ? file : NULL;
 }
 
-/* Attaches the database with an empty first page. Returns true if it has a file in memory. */
-static bool attach_database(sqlite3 *db)
+/* Attaches the database with an empty first page. Returns the methods of its file in memory, or
+ * NULL if it has none. */
+static const sqlite3_io_methods *attach_database(sqlite3 *db)
 {
     static const char header[] = VTAB_HEADER_MAGIC "\0\x02\x00\x01\x01\x00\x40\x20\x20";
     static const char empty_leaf[] = "\x0d\x00\x00\x00\x00\x02\x00";
@@ -66,17 +73,16 @@ static bool attach_database(sqlite3 *db)
 
     sqlite3_file *file;
     return vtabi_attach_memory_file(db, SENTINEL_SCHEMA, &file) == SQLITE_OK && file &&
-           file->pMethods->xWrite(file, page, sizeof page, 0) == SQLITE_OK;
+                   file->pMethods->xWrite(file, page, sizeof page, 0) == SQLITE_OK
+               ? file->pMethods
+               : NULL;
 }
 
-/* Increments the change counter in the database's header. Returns false if the application has
- * replaced the database with one of its own. */
-static bool increment_change_counter(sqlite3 *db)
+/* Increments the change counter in the database's header, and returns whether it could. */
+static bool increment_change_counter(sqlite3_file *file)
 {
-    sqlite3_file *file = get_file(db);
     uint8_t counter[4];
-    if (!file || !file->pMethods || vtabi_get_path(db, SENTINEL_SCHEMA) ||
-        file->pMethods->xRead(file, counter, sizeof counter, VTAB_HEADER_COUNTER_AT) != SQLITE_OK)
+    if (file->pMethods->xRead(file, counter, sizeof counter, VTAB_HEADER_COUNTER_AT) != SQLITE_OK)
         return false;
 
     base_put_be32(counter, base_get_be32(counter) + 1);
@@ -100,17 +106,53 @@ static int unlock_and_report(sqlite3_file *file, int level)
 }
 
 /* Replaces the xUnlock of the locked database until its next call. */
-static void start_watching(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
+static void start_watching(struct vtabi_txn_sentinel *sentinel, sqlite3_file *file)
 {
-    sqlite3_file *file = get_file(db);
-    if (!file || !file->pMethods || file->pMethods->iVersion != 3)
+    if (file->pMethods->iVersion != 3)
         return;
 
     sentinel->file = file;
-    sentinel->original = file->pMethods;
     sentinel->methods = *file->pMethods;
     sentinel->methods.xUnlock = unlock_and_report;
     file->pMethods = &sentinel->methods;
+}
+
+/* Takes the kept statement from the sentinel. Returns NULL if there is none, or if the host has
+ * finalized it, after which a statement of the host may have its address. */
+static sqlite3_stmt *take_statement(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
+{
+    sqlite3_stmt *found = sentinel->statement ? sqlite3_next_stmt(db, NULL) : NULL;
+    while (found && found != sentinel->statement)
+        found = sqlite3_next_stmt(db, found);
+
+    const char *sql = found ? sqlite3_sql(found) : NULL;
+    sentinel->statement = NULL;
+    return sql && strcmp(sql, LOCK_SQL) == 0 ? found : NULL;
+}
+
+/* Takes the read lock, if the connection allows it, and returns the resulting lock. */
+static int lock_for_reading(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
+{
+    sqlite3_stmt *statement = take_statement(sentinel, db);
+    if (!statement && !sentinel->keeper_count)
+        compile_pragma(db, "PRAGMA main.table_info(ringlet_enlist)"); /* connects that table */
+    if (!statement && sqlite3_prepare_v2(db, LOCK_SQL, -1, &statement, NULL) != SQLITE_OK)
+        return SQLITE_TXN_NONE;
+
+    (void)sqlite3_step(statement);
+    (void)sqlite3_reset(statement);
+    const int lock = get_lock(db);
+    if (sentinel->keeper_count && lock > SQLITE_TXN_NONE)
+        sentinel->statement = statement;
+    else
+        sqlite3_finalize(statement);
+    return lock;
+}
+
+void vtabi_txn_sentinel_remove_keeper(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
+{
+    sentinel->keeper_count--;
+    sqlite3_finalize(take_statement(sentinel, db));
 }
 
 void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
@@ -118,26 +160,32 @@ void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
     const bool needs_write_lock = vtabi_running_statement_count(db) > 1;
     stop_watching(sentinel);
 
-    if (get_lock(db) < 0)
-        sentinel->has_own_buffer = attach_database(db);
-    if (get_lock(db) == SQLITE_TXN_NONE)
-        (void)exec_sql(db, "PRAGMA " SENTINEL_SCHEMA ".user_version");
-    if (get_lock(db) == SQLITE_TXN_READ && needs_write_lock)
-        (void)exec_sql(db, "PRAGMA " SENTINEL_SCHEMA ".user_version = 0");
+    int lock = get_lock(db);
+    if (lock < 0) {
+        sentinel->original = attach_database(db);
+        lock = get_lock(db);
+    }
+    if (lock == SQLITE_TXN_NONE)
+        lock = lock_for_reading(sentinel, db);
+    if (lock == SQLITE_TXN_READ && needs_write_lock) {
+        (void)sqlite3_exec(db, LOCK_SQL " = 0", NULL, NULL, NULL);
+        lock = get_lock(db);
+    }
 
     sentinel->is_set = true;
-    sentinel->lock = get_lock(db);
-    if (sentinel->lock == SQLITE_TXN_READ) {
-        sentinel->has_own_buffer = sentinel->has_own_buffer && increment_change_counter(db);
+    sentinel->lock = lock;
+
+    sqlite3_file *file = get_own_file(sentinel, db);
+    if (lock == SQLITE_TXN_READ) {
+        file = file && increment_change_counter(file) ? file : NULL;
         sentinel->version = get_data_version(db);
     }
-    sentinel->is_exact =
-        sentinel->lock == SQLITE_TXN_READ
-            ? !needs_write_lock && sentinel->has_own_buffer
-            : sentinel->lock == SQLITE_TXN_WRITE && !vtabi_txn_sentinel_is_ambiguous(db);
+    sentinel->is_exact = lock == SQLITE_TXN_READ
+                             ? !needs_write_lock && file
+                             : lock == SQLITE_TXN_WRITE && !vtabi_txn_sentinel_is_ambiguous(db);
 
-    if (sentinel->has_own_buffer && sentinel->lock > SQLITE_TXN_NONE)
-        start_watching(sentinel, db);
+    if (file && lock > SQLITE_TXN_NONE)
+        start_watching(sentinel, file);
 }
 
 bool vtabi_txn_sentinel_has_ended(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
@@ -158,7 +206,7 @@ bool vtabi_txn_sentinel_is_ambiguous(sqlite3 *db)
 
 void vtabi_open_temp_database(sqlite3 *db)
 {
-    (void)exec_sql(db, "PRAGMA temp.data_version");
+    compile_pragma(db, "PRAGMA temp.data_version");
 }
 
 bool vtabi_is_immediate_transaction(sqlite3 *db)

@@ -15,23 +15,28 @@ struct vtabi_txn_sentinel {
     bool is_set;   /* the other members describe a transaction */
     bool is_exact; /* The end of the transaction is certain to be detected. */
     int lock;      /* the lock on the private database when the sentinel was set (SQLITE_TXN_*) */
-    /* The private database is held in our own buffer, so we can increment the change counter in its
-     * header to detect a new transaction. */
-    bool has_own_buffer;
     unsigned version; /* the database's data version when the sentinel was set */
     /* The caller sets these. `on_end` is usually called as soon as the transaction has ended, from
      * within SQLite, and must not use the connection. */
     void (*on_end)(void *arg);
     void *arg;
-    /* While `file` is set, it has `methods`, a copy of `original` that reports the unlocking. */
+    /* `original` are the methods of the private database's file, or NULL if it has none. While
+     * `file` is set, it has `methods`, a copy of them that reports the unlocking. */
     sqlite3_file *file;
     const sqlite3_io_methods *original;
     sqlite3_io_methods methods;
+    /* The statement that takes the read lock, or NULL. It would make sqlite3_close() fail, so it is
+     * kept only while the table ringlet_enlist is connected, which SQLite disconnects first. The
+     * caller counts the connected instances. A host may finalize the statement at any time. */
+    sqlite3_stmt *statement;
+    unsigned keeper_count;
 };
 
 /* Sets the sentinel in the current transaction. It cannot fail, but leaves is_exact false if the
  * connection does not allow the lock that is needed. It does not affect changes(). */
 void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
+/* Decrements `keeper_count` and finalizes the kept statement. Call it from xDisconnect. */
+void vtabi_txn_sentinel_remove_keeper(struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
 /* Returns true if the transaction in which the sentinel was set has ended, or if it was never set.
  * The result true is certain. The result false is certain only if the sentinel is exact. */
 bool vtabi_txn_sentinel_has_ended(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
