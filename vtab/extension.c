@@ -27,16 +27,16 @@ SQLITE_EXTENSION_INIT1
 /* Tests whether the extension was loaded into this connection before. */
 static bool is_loaded(sqlite3 *db)
 {
-    if (vtabi_pragma_contains(db, "main", "function_list", 0, "ringlet_version"))
-        return true;
-
-    /* Builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack that pragma. A listed collation proves
+    /* The list of collations is much shorter than that of functions. A listed collation proves
      * nothing, because the schema may merely name it. */
     if (vtabi_pragma_contains(db, "main", "collation_list", 1, "BINARY") &&
         !vtabi_pragma_contains(db, "main", "collation_list", 1, SQL_DATETIME_COLLATION))
         return false;
+    if (vtabi_pragma_contains(db, "main", "function_list", 0, "ringlet_version"))
+        return true;
 
-    /* This is the last resort, because newer versions of SQLite load the schema for any SELECT. */
+    /* Builds with SQLITE_OMIT_INTROSPECTION_PRAGMAS lack that pragma. This is the last resort,
+     * because newer versions of SQLite load the schema for any SELECT. */
     sqlite3_stmt *statement = NULL;
     const int rc = sqlite3_prepare_v2(db, "SELECT ringlet_version()", -1, &statement, NULL);
     sqlite3_finalize(statement);

@@ -64,16 +64,30 @@ static void call_function(sqlite3_context *context, int argc, sqlite3_value **ar
         vtabi_set_time_result(context, ms, f->result == DATE);
 }
 
+/* Returns true if the connection has a function that ours could hide: one for any number of
+ * arguments, or a built-in one. A statement must be running. SQLite then refuses to delete a
+ * function that exists, and ignores the deletion of any other. PRAGMA function_list would add a
+ * tenth to a connection that reads one row. */
+static bool has_function(sqlite3 *db, const char *name)
+{
+    static const int forms[][2] = {{-1, SQLITE_UTF16LE}, {-1, SQLITE_UTF16BE}, {-1, SQLITE_UTF8},
+                                   {0, SQLITE_UTF8},     {1, SQLITE_UTF8},     {2, SQLITE_UTF8}};
+    for (size_t i = 0; i < BASE_COUNT(forms); i++)
+        if (sqlite3_create_function(db, name, forms[i][0], forms[i][1], NULL, NULL, NULL, NULL) ==
+            SQLITE_BUSY)
+            return true;
+    return false;
+}
+
 int vtabi_cql_names_register(struct vtabi_host *host)
 {
     bool is_taken[BASE_COUNT(names)] = {0};
-    sqlite3_stmt *list = NULL;
-    sqlite3_prepare_v2(host->db, "PRAGMA function_list", -1, &list, NULL);
-    while (list && sqlite3_step(list) == SQLITE_ROW)
-        for (size_t i = 0; i < BASE_COUNT(names); i++)
-            is_taken[i] |=
-                !sqlite3_stricmp((const char *)sqlite3_column_text(list, 0), names[i].name);
-    sqlite3_finalize(list);
+    sqlite3_stmt *running = NULL;
+    sqlite3_prepare_v2(host->db, "PRAGMA busy_timeout", -1, &running, NULL);
+    const bool is_running = running && sqlite3_step(running) == SQLITE_ROW;
+    for (size_t i = 0; is_running && i < BASE_COUNT(names); i++)
+        is_taken[i] = has_function(host->db, names[i].name);
+    sqlite3_finalize(running);
 
     for (size_t i = 0; i < BASE_COUNT(names); i++) {
         if (is_taken[i])

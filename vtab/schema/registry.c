@@ -62,16 +62,28 @@ static int fail_corrupt(const char *schema, struct base_err *err)
                         schema);
 }
 
-static int test_registry_exists(sqlite3 *db, const char *schema, bool *exists, struct base_err *err)
+/* Sets *pin to a running statement if the database has the registry, and otherwise to NULL. The
+ * statement keeps the read lock for the caller's next query, and the caller finalizes it. */
+static int pin_registry(sqlite3 *db, const char *schema, sqlite3_stmt **pin, struct base_err *err)
 {
     sqlite3_stmt *statement;
-    *exists = false;
+    *pin = NULL;
     BASE_TRY(vtabi_prepare(db, &statement, err,
                            "SELECT 1 FROM \"%w\".sqlite_schema WHERE name = '" REGISTRY
                            "' AND sql = 'CREATE TABLE " REGISTRY_DEFINITION "'",
                            schema));
-    *exists = sqlite3_step(statement) == SQLITE_ROW;
-    return vtabi_finalize(db, statement, BASE_OK, err);
+    if (sqlite3_step(statement) != SQLITE_ROW)
+        return vtabi_finalize(db, statement, BASE_OK, err);
+    *pin = statement;
+    return BASE_OK;
+}
+
+static int test_registry_exists(sqlite3 *db, const char *schema, bool *exists, struct base_err *err)
+{
+    sqlite3_stmt *pin;
+    const int rc = pin_registry(db, schema, &pin, err);
+    *exists = pin != NULL;
+    return vtabi_finalize(db, pin, rc, err);
 }
 
 /* Appends the statement's current row (id, name, state, number of rows) to `out`. */
@@ -104,34 +116,36 @@ static int read_record(sqlite3_stmt *statement, const char *schema, struct base_
 int vtabi_registry_read(sqlite3 *db, const char *schema, struct base_arena *arena,
                         struct vtabi_records *out, struct base_err *err)
 {
-    sqlite3_stmt *statement;
-    bool exists;
+    sqlite3_stmt *pin, *statement;
     *out = (struct vtabi_records){0};
-    BASE_TRY(test_registry_exists(db, schema, &exists, err));
-    if (!exists)
+    BASE_TRY(pin_registry(db, schema, &pin, err));
+    if (!pin)
         return BASE_OK;
+
     int rc = vtabi_prepare(db, &statement, err,
                            "SELECT id, name, state, (SELECT count(*) FROM \"%w\"." REGISTRY
                            ") FROM \"%w\"." REGISTRY,
                            schema, schema);
     while (rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW)
         rc = read_record(statement, schema, arena, out, err);
-    return vtabi_finalize(db, statement, rc, err);
+    return vtabi_finalize(db, pin, vtabi_finalize(db, statement, rc, err), err);
 }
 
 int vtabi_registry_find(sqlite3 *db, const char *schema, const char *name, bool *found,
                         struct base_uuid *id, struct base_err *err)
 {
-    sqlite3_stmt *statement;
-    BASE_TRY(test_registry_exists(db, schema, found, err));
-    if (!*found)
+    sqlite3_stmt *pin, *statement;
+    *found = false;
+    BASE_TRY(pin_registry(db, schema, &pin, err));
+    if (!pin)
         return BASE_OK;
+
     int rc = vtabi_prepare(db, &statement, err,
                            "SELECT id FROM \"%w\"." REGISTRY " WHERE name = %Q AND state = 'live'",
                            schema, name);
     *found = rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW;
     const bool is_valid = !*found || base_uuid_parse(base_slice_str(get_text(statement, 0)), id);
-    rc = vtabi_finalize(db, statement, rc, err);
+    rc = vtabi_finalize(db, pin, vtabi_finalize(db, statement, rc, err), err);
     return is_valid ? rc : fail_corrupt(schema, err);
 }
 

@@ -116,7 +116,8 @@ static const struct alias *find_alias(const struct sqli_parser *p)
     if (sql_token_is(sqli_parser_peek(p, 1), "."))
         return NULL;
     for (size_t i = 0; i < BASE_COUNT(aliases); i++)
-        if (sqli_parser_is_at(p, aliases[i].phrase))
+        if (p->token.len && (p->token.data[0] | 0x20) == aliases[i].phrase[0] &&
+            sqli_parser_is_at(p, aliases[i].phrase))
             return p->schema && model_schema_type(p->schema, p->keyspace,
                                                   base_slice_str(aliases[i].phrase))
                        ? NULL
