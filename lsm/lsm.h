@@ -171,6 +171,9 @@ BASE_MUST int lsm_catch_up(struct lsm_store *store, struct base_err *err);
  * and leaves the store open if a source from lsm_read still pins data (see lsm_read_release_pins).
  * After any other error the store is closed; IO means that the latest writes may not be durable. */
 BASE_MUST int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err);
+/* Makes lsm_close() treat the store as a read-only one, which flushes and saves nothing. The store
+ * must not have been written, and no other thread may be using it. */
+void lsm_forbid_writes(struct lsm_store *store);
 /* Performs the flush of lsm_close while the store is still in use, so that a following close is
  * quick. */
 BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes,

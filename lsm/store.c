@@ -789,6 +789,11 @@ int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_over_bytes, s
     return first;
 }
 
+void lsm_forbid_writes(struct lsm_store *store)
+{
+    store->options.read_only = true;
+}
+
 int lsm_close(struct lsm_store *store, uint64_t flush_over_bytes, struct base_err *err)
 {
     if (!store)

@@ -104,6 +104,8 @@ libnode_la_SOURCES = \
 	node/core/clock.c \
 	node/core/core.h \
 	node/core/counter_id.c \
+	node/core/fingerprint.c \
+	node/core/fingerprint.h \
 	node/core/gains.c \
 	node/core/gains.h \
 	node/core/guardrails.c \

@@ -47,6 +47,9 @@ struct node *node_acquire(struct node *node);
  * than replaying the commit log, stops the threads and unlocks the directory. If only one reference
  * to a cluster's client remains, this waits up to five seconds until its commits are complete. */
 void node_release(struct node *node);
+/* Makes the last release close the node in spite of node_config.may_suspend. Call it when the node
+ * gets state that a new one would not have. Thread-safe. */
+void node_forbid_suspension(struct node *node);
 /* Returns the canonical path of the data directory, or the cluster's URL for a coordinator-only
  * node. */
 const char *node_dir(const struct node *node);

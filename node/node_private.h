@@ -42,5 +42,8 @@ void nodei_flush_before_release(struct node *node);
 /* Closes the store, executor and catalog and releases the lock, skipping those that are not
  * open. */
 void nodei_release_ownership(struct node *node);
+/* These implement `suspend` and `resume` of struct nodei_lifecycle. */
+bool nodei_suspend(struct node *node);
+bool nodei_resume(struct node *node);
 
 #endif

@@ -25,6 +25,7 @@
 
 #include "base/fs.h"
 #include "base/log.h"
+#include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
 #include "node/client.h"
@@ -153,12 +154,18 @@ static int start_node(struct node *node, const struct nodei_daemon *daemon, stru
     if (!atomic_load(&node->is_reader))
         BASE_TRY(acquire_directory(node, err));
     BASE_TRY(nodei_own_or_attach(node, daemon, err));
+
+    /* A remote file system may report an outdated status of a file. */
+    if (node->lock_fd < 0 || node->cluster || nodei_dirlock_is_remote(node->dir))
+        node_forbid_suspension(node);
     return nodei_attach_schema(node, err);
 }
 
 static void stop_node(struct node *node)
 {
     atomic_store(&node->is_stopping, true);
+    if (node->is_suspended)
+        lsm_forbid_writes(node->store);
 
     /* The listener's thread may be handing the store over to a daemon at this moment. */
     pthread_rwlock_rdlock(&node->owner_lock);
@@ -194,7 +201,9 @@ static const struct nodei_lifecycle lifecycle = {start_node,
                                                  nodei_yield_ownership,
                                                  nodei_enable_writes,
                                                  nodei_reconnect,
-                                                 nodei_cluster_prepare_exit};
+                                                 nodei_cluster_prepare_exit,
+                                                 nodei_suspend,
+                                                 nodei_resume};
 
 int nodei_open_configured(const struct node_config *config, const struct nodei_daemon *daemon,
                           struct node **out, struct base_err *err)

@@ -14,7 +14,9 @@
  *     catalog, lock.
  *  4. The store is given up only while no session is using it (node/core/store_guard.c) and no
  *     nodetool command is running (owner_lock). A session that begins to use it checks that this
- *     process still owns the store. */
+ *     process still owns the store.
+ *  5. A suspended node has its store open without the lock. Its file system refuses every path, and
+ *     its store is closed as a read-only one. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -230,7 +232,7 @@ static int close_store(struct node *node)
         return BASE_OK;
 
     node->features->backup.release_store(node);
-    bool flushed = node->temporary || flush_non_durable_tables(node);
+    bool flushed = node->temporary || node->is_suspended || flush_non_durable_tables(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
 
     /* keeps the truncation job from using the store while it closes */
@@ -256,6 +258,11 @@ static int close_store(struct node *node)
 /* The schema snapshot is kept, because an attached process needs one too. */
 void nodei_release_ownership(struct node *node)
 {
+    if (node->is_suspended) {
+        close(node->lock_fd); /* its text may be another owner's */
+        node->lock_fd = -1;
+    }
+
     bool owned = node->lock_fd >= 0;
     int rc = close_store(node);
     BASE_ASSERT(rc == BASE_OK); /* no sessions remain */
@@ -655,4 +662,57 @@ void nodei_yield_ownership(struct node *node)
             base_logf(node->log, BASE_LOG_ERROR, "%s", err.text);
     }
     pthread_rwlock_unlock(&node->owner_lock);
+}
+
+/* Suspension (docs/decisions/0094). */
+
+/* Returns true if a job that may change files has ever been posted, including a timer. */
+static bool has_background_work(const struct node *node)
+{
+    for (enum base_lane lane = 0; lane < BASE_LANE_COUNT; lane++) {
+        struct node_lane_stats stats;
+        node_executor_get_stats(node->executor, lane, &stats);
+        if (lane != BASE_LANE_READ && (stats.threads || stats.pending))
+            return true;
+    }
+    return false;
+}
+
+static void unlock_suspended(struct node *node)
+{
+    nodei_owner_fs_revoke(&node->owner_fs);
+    nodei_dirlock_unlock(node->lock_fd);
+    node->is_suspended = true;
+}
+
+bool nodei_suspend(struct node *node)
+{
+    if (!atomic_load(&node->may_suspend) || atomic_load(&node->has_own_generation) ||
+        atomic_load(&node->has_feeds) || has_background_work(node) || !nodei_ipc_suspend(node))
+        return false;
+
+    /* Closing must have nothing left to write. After a crash it would record the end of the log. */
+    nodei_flush_before_release(node);
+    lsm_save_caches(node->store);
+    if (has_background_work(node) ||
+        lsm_get_log_end(node->store) > nodei_progress_read(node).log_end)
+        return false;
+
+    unlock_suspended(node);
+    return true;
+}
+
+bool nodei_resume(struct node *node)
+{
+    if (!nodei_dirlock_relock(node->lock_fd))
+        return false;
+
+    node->is_suspended = false;
+    if (nodei_owner_fs_arm(&node->owner_fs, node->lock_fd, NULL) == BASE_OK &&
+        node_owner_fs_check(&node->owner_fs, NULL) == BASE_OK &&
+        nodei_fingerprint_matches(&node->fingerprint) && nodei_ipc_resume(node))
+        return true;
+
+    unlock_suspended(node);
+    return false;
 }

@@ -325,6 +325,7 @@ int admin_run(struct node *node, struct node_session *caller, const char *comman
               const char *const *args, size_t arg_count, struct base_buf *json,
               struct base_err *err)
 {
+    node_forbid_suspension(node); /* what a command sets lasts until the node is closed */
     pthread_rwlock_rdlock(&node->owner_lock); /* keeps the store open during the command */
     const struct node_remote_owner_ops *remote_owner = atomic_load(&node->remote_owner);
     int rc = remote_owner ? BASE_OK

@@ -102,6 +102,11 @@ struct nodei_lifecycle {
     /* Called for the client of a cluster if its process exits without closing it, and when its last
      * connection is closed. */
     void (*prepare_exit)(struct node *node);
+    /* Gives up the directory as `stop` would, but keeps the store in memory. Returns false if that
+     * is not possible. `resume` takes the directory back, and returns false if another process has
+     * it or it has changed. After either failure the registry calls `stop`. */
+    bool (*suspend)(struct node *node);
+    bool (*resume)(struct node *node);
 };
 
 /* Returns a new reference to the open node that matches `config`, or starts one through
@@ -110,6 +115,8 @@ BASE_MUST int nodei_registry_open(const struct nodei_lifecycle *lifecycle,
                                   const struct node_config *config,
                                   const struct nodei_daemon *daemon, struct node **out,
                                   struct base_err *err);
+/* Closes and frees the node if it is suspended, and returns whether it was. Thread-safe. */
+bool nodei_close_if_suspended(struct node *node);
 /* Initializes the zeroed members that belong to one process, including the mutexes and owner_lock.
  * nodei_destroy_locks() destroys those. */
 void nodei_init_process_state(struct node *node);

@@ -10,7 +10,9 @@
  *     on the condition variable.
  *  2. The mutex is held across fork(), as are the locks of the data that the child must find
  *     consistent (node/fork.c). The child keeps the same nodes, except for temporary ones, which
- *     end with their process. */
+ *     end with their process.
+ *  3. A SUSPENDED node has no references and no lock on its directory, and changes no file. The
+ *     thread that moves it to OPENING or CLOSING has it to itself (docs/decisions/0094). */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -34,6 +36,20 @@ static struct {
     bool has_fork_handler;
 } registry = {.mutex = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
 
+/* Each suspended node keeps its descriptors and its cache, so a host that goes through many stores
+ * must not accumulate them. */
+enum { SUSPENDED_NODES_MAX = 4 };
+
+static void close_node(struct node *node);
+
+static void set_state(struct node *node, enum nodei_state state)
+{
+    pthread_mutex_lock(&registry.mutex);
+    node->state = state;
+    pthread_cond_broadcast(&registry.changed);
+    pthread_mutex_unlock(&registry.mutex);
+}
+
 /* Fork handlers. */
 
 static void run_fork_handlers(enum node_fork_phase phase)
@@ -43,9 +59,25 @@ static void run_fork_handlers(enum node_fork_phase phase)
             node->lifecycle->fork(node, phase);
 }
 
+/* Closes the suspended nodes, whose memory and descriptors a child could never free. An open node
+ * will share memory with the child, which must learn when its owner has gone. */
 static void before_fork(void)
 {
     pthread_mutex_lock(&registry.mutex);
+    for (struct node *node = LIST_FIRST(&registry.nodes); node;) {
+        node_forbid_suspension(node);
+        if (node->state != NODEI_SUSPENDED) {
+            node = LIST_NEXT(node, in_registry);
+            continue;
+        }
+
+        node->state = NODEI_CLOSING;
+        pthread_mutex_unlock(&registry.mutex);
+        close_node(node);
+        pthread_mutex_lock(&registry.mutex);
+        node = LIST_FIRST(&registry.nodes);
+    }
+
     run_fork_handlers(NODE_FORK_BEFORE);
     net_block_forks();
     nodei_file_cache_before_fork();
@@ -212,8 +244,25 @@ static int check_options(const struct node *node, const struct node_config *conf
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "open %s", node->dir);
 }
 
+/* Returns a digest of all that decides how a directory is opened, apart from its files. */
+static uint64_t digest_config(const struct node_config *config, const struct identity *id)
+{
+    const uint64_t facts[] = {config->may_suspend, config->read_only, config->untrusted,
+                              geteuid(),           id->st.st_mode,    id->st.st_uid};
+    uint64_t digest =
+        base_checksum_seeded(id->dir, strlen(id->dir), base_checksum(facts, sizeof facts));
+
+    for (size_t i = 0; i < config->option_count; i++) {
+        const struct node_option *o = &config->options[i];
+        digest = base_checksum_seeded(o->name, strlen(o->name), digest);
+        digest = base_checksum_seeded(o->value, strlen(o->value), digest);
+    }
+    return digest;
+}
+
 static void free_node(struct node *node)
 {
+    base_buf_fini(&node->fingerprint.paths);
     free(node->dir);
     free(node->location);
     free(node->password);
@@ -253,6 +302,9 @@ static struct node *new_node(const struct node_config *config, const struct iden
 
     node->coordinator_only = location != NULL;
     node->temporary = config->temporary;
+    node->config_digest = digest_config(config, id);
+    atomic_init(&node->may_suspend,
+                config->may_suspend && !location && !config->temporary && !config->read_only);
     node->log = config->log;
     node->report_wait = config->report_wait;
     BASE_ASSERT(config->features);
@@ -272,6 +324,26 @@ static void discard_node(struct node *node)
     free_node(node);
 }
 
+/* Closes a node that this thread has moved to OPENING or CLOSING, without the registry's mutex. */
+static void close_node(struct node *node)
+{
+    node->lifecycle->stop(node);
+    discard_node(node);
+}
+
+bool nodei_close_if_suspended(struct node *node)
+{
+    pthread_mutex_lock(&registry.mutex);
+    const bool is_suspended = node->state == NODEI_SUSPENDED;
+    if (is_suspended)
+        node->state = NODEI_CLOSING;
+    pthread_mutex_unlock(&registry.mutex);
+
+    if (is_suspended)
+        close_node(node);
+    return is_suspended;
+}
+
 static bool has_identity(const struct node *node, const struct identity *id)
 {
     return node->dir_dev == id->st.st_dev && node->dir_ino == id->st.st_ino &&
@@ -279,15 +351,15 @@ static bool has_identity(const struct node *node, const struct identity *id)
            !node_is_cluster_replaced(node);
 }
 
-/* Returns the open node with this identity, or NULL if there is none. Waits while a matching node
- * is opening or closing. The caller holds the registry's mutex. */
+/* Returns the open or suspended node with this identity, or NULL if there is none. Waits while a
+ * matching node is opening or closing. The caller holds the registry's mutex. */
 static struct node *find_open_node(const struct identity *id)
 {
     for (;;) {
         struct node *node = LIST_FIRST(&registry.nodes);
         while (node && !has_identity(node, id))
             node = LIST_NEXT(node, in_registry);
-        if (!node || node->state == NODEI_OPEN)
+        if (!node || node->state == NODEI_OPEN || node->state == NODEI_SUSPENDED)
             return node;
         pthread_cond_wait(&registry.changed, &registry.mutex);
     }
@@ -298,6 +370,10 @@ static struct node *find_open_node(const struct identity *id)
 static int start_node(struct node *node, const struct node_config *config,
                       const struct nodei_daemon *daemon, struct base_err *err)
 {
+    /* The fingerprint must be older than everything that the node reads. */
+    if (atomic_load(&node->may_suspend) && !nodei_fingerprint_take(node->dir, &node->fingerprint))
+        node_forbid_suspension(node);
+
     int rc =
         nodei_settings_resolve(config, daemon, &node->settings, &node->options_given, NULL, err);
     if (rc == BASE_OK && daemon)
@@ -319,11 +395,24 @@ static int start_node(struct node *node, const struct node_config *config,
     if (node->coordinator_only && node->cluster)
         pthread_once(&once, install_exit_handler);
 
-    pthread_mutex_lock(&registry.mutex);
-    node->state = NODEI_OPEN;
-    pthread_cond_broadcast(&registry.changed);
-    pthread_mutex_unlock(&registry.mutex);
+    set_state(node, NODEI_OPEN);
     return BASE_OK;
+}
+
+/* Resumes a suspended node with one reference, or closes it and returns false if a new node would
+ * differ. The caller holds the registry's mutex, which this releases. */
+static bool resume_or_close(struct node *node, uint64_t config_digest)
+{
+    node->state = NODEI_OPENING;
+    pthread_mutex_unlock(&registry.mutex);
+    if (node->config_digest == config_digest && node->lifecycle->resume(node)) {
+        node->refs = 1;
+        set_state(node, NODEI_OPEN);
+        return true;
+    }
+
+    close_node(node);
+    return false;
 }
 
 /* Returns in *out a new reference to the open node with the identity `id`, provided that its
@@ -340,9 +429,19 @@ static int find_or_start(const struct nodei_lifecycle *lifecycle, const struct n
 
     int rc = BASE_OK;
     pthread_mutex_lock(&registry.mutex);
-    struct node *node = find_open_node(id);
+    struct node *node;
+    while ((node = find_open_node(id)) && node->state == NODEI_SUSPENDED) {
+        if (resume_or_close(node, digest_config(config, id))) {
+            *out = node;
+            return BASE_OK;
+        }
+        pthread_mutex_lock(&registry.mutex);
+    }
+
     const bool is_new = !node;
     if (node) {
+        if (!config->may_suspend)
+            node_forbid_suspension(node);
         rc = check_options(node, config, err);
         if (rc == BASE_OK)
             node->refs++;
@@ -402,14 +501,26 @@ void node_release(struct node *node)
         pthread_mutex_lock(&registry.mutex);
     }
 
-    bool last = --node->refs == 0;
-    if (last)
-        node->state = NODEI_CLOSING;
-    pthread_mutex_unlock(&registry.mutex);
-    if (!last)
+    if (--node->refs > 0) {
+        pthread_mutex_unlock(&registry.mutex);
         return;
-    node->lifecycle->stop(node);
-    discard_node(node);
+    }
+
+    unsigned unused_count = 0;
+    for (struct node *each = LIST_FIRST(&registry.nodes); each; each = LIST_NEXT(each, in_registry))
+        unused_count += each->refs == 0;
+    node->state = NODEI_CLOSING;
+    pthread_mutex_unlock(&registry.mutex);
+
+    if (unused_count <= SUSPENDED_NODES_MAX && node->lifecycle->suspend(node))
+        set_state(node, NODEI_SUSPENDED);
+    else
+        close_node(node);
+}
+
+void node_forbid_suspension(struct node *node)
+{
+    atomic_store(&node->may_suspend, false);
 }
 
 bool node_is_forked(const struct node *node)

@@ -648,6 +648,8 @@ static int record_and_apply(struct node *node, const struct model_change *change
                             const struct model_schema *before, struct model_schema *after,
                             struct base_err *err)
 {
+    node_forbid_suspension(node);
+
     const bool replaces = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     bool drops = false;
     for (size_t i = 0; i < before->table_count; i++)

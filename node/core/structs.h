@@ -19,6 +19,7 @@
 #include "model/guardrail/size_watch.h"
 #include "model/schema/table.h"
 #include "node/config/values.h"
+#include "node/core/fingerprint.h"
 #include "node/core/slow_log.h"
 #include "node/core/types.h"
 #include "node/os/host.h"
@@ -131,7 +132,7 @@ struct nodei_counter_id {
     bool closed_cleanly; /* the store was closed without losing data */
 };
 
-enum nodei_state { NODEI_OPENING, NODEI_OPEN, NODEI_CLOSING };
+enum nodei_state { NODEI_OPENING, NODEI_OPEN, NODEI_SUSPENDED, NODEI_CLOSING };
 
 /* The CQL reads that passed one of the tombstone thresholds. At most one per second is logged. */
 struct nodei_tombstone_reports {
@@ -174,6 +175,10 @@ struct node {
      * strings. */
     struct base_buf options_given;
     bool temporary; /* the directory is removed at the last release */
+    /* How the node was opened, and what the directory held before. They decide whether a suspended
+     * node can be resumed. */
+    uint64_t config_digest;
+    struct nodei_fingerprint fingerprint;
     struct node_settings settings;
     struct cql_limits cql_limits; /* derived from `settings` */
     struct base_log *log;
@@ -218,6 +223,8 @@ struct node {
 
     /* The members from here on belong to one process. A forked child zeroes them. */
     atomic_bool is_stopping;       /* the node is being closed, so long commands must end */
+    atomic_bool may_suspend;       /* see node_forbid_suspension() */
+    bool is_suspended;             /* the store and `lock_fd` are open, but not locked */
     atomic_bool must_reconnect;    /* a forked client has not reached its cluster yet */
     int lock_fd;                   /* holds the directory's lock, or is -1 */
     struct node_owner_fs owner_fs; /* implements `fs`; armed while this process owns `dir` */

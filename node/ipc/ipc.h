@@ -17,6 +17,12 @@ void nodei_ipc_start_accepting(struct node *node);
 /* Disconnects all clients, waits for their threads and stops listening. Call it before closing any
  * other part of the node. */
 void nodei_ipc_close(struct node *node);
+/* Makes the server refuse clients with UNAVAILABLE, and call nodei_close_if_suspended() on its own
+ * thread after a quarter of a second. Returns false if it has had a client, or has no timer. */
+bool nodei_ipc_suspend(struct node *node);
+/* Undoes that. Returns false if the socket has been replaced, as every other owner does. The caller
+ * holds the directory's lock. */
+bool nodei_ipc_resume(struct node *node);
 
 /* Attaches this process to the directory's owner as a client. Returns UNAVAILABLE if no owner is
  * listening (yet, or any longer), and UNAUTHORIZED if the owner does not accept this user. Returns

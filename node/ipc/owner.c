@@ -4,7 +4,7 @@
  * With one thread per channel, a stopped, slow or greedy client delays only itself, and the kernel
  * shares out the CPUs. One more thread accepts connections and detects disconnects. All threads
  * sleep without a timeout while idle, unless the listener has to write heartbeats to the directory
- * lock.
+ * lock. The listener also closes a node that has stayed suspended.
  *
  * Invariants:
  *  1. A client is in the list from accept() until its thread ends. Its channel exists from the
@@ -19,6 +19,7 @@
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
+#include <sys/timerfd.h>
 #include <sys/un.h>
 #include <unistd.h>
 
@@ -27,6 +28,7 @@
 #include "config.h"
 #include "lsm/lsm.h"
 #include "net/fork.h"
+#include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
 #include "node/ipc/channel.h"
@@ -37,6 +39,7 @@
 enum { STACK_SIZE = 512 * 1024, EVENTS = 16, REQUESTS_PER_RELEASE = 256 };
 #define CLIENTS_MAX 1000u
 #define HANDSHAKE_TIMEOUT_S 5
+#define SUSPENSION_NS 250000000
 #define OPEN_READS_POLL_US 10000
 #define OPEN_READS_POLLS_MAX 200
 #define ACCEPT_RETRY_US 10000 /* delay before retrying accept() when out of descriptors */
@@ -50,7 +53,7 @@ struct client_conn {
     struct nodei_channel channel; /* has only its socket until the handshake has succeeded */
 };
 
-/* The server's state. `mutex` protects the list of clients. */
+/* The server's state. `mutex` protects the list of clients, `timer` and `is_suspended`. */
 struct nodei_ipc_server {
     struct node *node;
     /* The server that this one replaces, or NULL. If the process tries to release the directory but
@@ -58,6 +61,9 @@ struct nodei_ipc_server {
      * so the old server is kept here until nodei_ipc_close(). */
     struct nodei_ipc_server *previous;
     int listener, epoll, stop; /* `stop` is an eventfd */
+    int timer;                 /* a timerfd that ends a suspension, or -1 */
+    ino_t socket_inode; /* of DIR/socket; no other file can get it while `listener` is open */
+    bool is_suspended;
     pthread_t thread;
     bool thread_started;
     atomic_bool closing;
@@ -403,7 +409,10 @@ static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *
 
     *conn =
         (struct client_conn){.sharing = sharing, .pid = peer_cred.pid, .channel.socket = socket};
-    *refusal_rc = check_client_limits(sharing, peer_cred.pid, err);
+    node_forbid_suspension(sharing->node); /* a client keeps the shared state */
+    *refusal_rc = sharing->is_suspended
+                      ? base_err_set(err, BASE_E_UNAVAILABLE, "the owner is closing")
+                      : check_client_limits(sharing, peer_cred.pid, err);
     LIST_INSERT_HEAD(&sharing->clients, conn, in_server);
     sharing->count++;
     return conn;
@@ -478,6 +487,22 @@ static void release_directory(struct nodei_ipc_server *sharing)
     sharing->node->lifecycle->yield(sharing->node);
 }
 
+/* Handles an expiry of the timer. Returns true if the node has been closed, and `sharing` freed.
+ * The timer repeats, because it may expire before the registry has recorded the suspension. */
+static bool end_suspension(struct nodei_ipc_server *sharing)
+{
+    uint64_t count;
+    pthread_mutex_lock(&sharing->mutex);
+    const bool has_expired = read(sharing->timer, &count, sizeof count) > 0;
+    if (!sharing->is_suspended) { /* the node has been resumed, and has stayed open */
+        (void)timerfd_settime(sharing->timer, 0, &(struct itimerspec){0}, NULL);
+        nodei_dirlock_sign(sharing->node->lock_fd);
+    }
+    pthread_mutex_unlock(&sharing->mutex);
+
+    return has_expired && nodei_close_if_suspended(sharing->node);
+}
+
 static void *run_listener(void *ctx)
 {
     struct nodei_ipc_server *sharing = ctx;
@@ -501,8 +526,10 @@ static void *run_listener(void *ctx)
             }
             if (events[i].data.ptr == &sharing->listener)
                 start_client(sharing);
-            else
+            else if (events[i].data.ptr != &sharing->timer)
                 hang_up_client(sharing, events[i].data.ptr);
+            else if (end_suspension(sharing))
+                return NULL;
         }
     }
 }
@@ -524,12 +551,15 @@ static int make_listener(struct nodei_ipc_server *sharing, struct base_err *err)
 
     sharing->listener = net_socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK);
     int rc = BASE_OK;
+    struct stat st;
     if (sharing->listener < 0 ||
         bind(sharing->listener, (const struct sockaddr *)&address, sizeof address) != 0 ||
         listen(sharing->listener, 128) != 0)
         rc = nodei_report_errno(err, "listen on " NODEI_IPC_SOCKET);
     else
         nodei_grant_socket_to_dir_user(dir, NODEI_IPC_SOCKET);
+    if (fstatat(dir, NODEI_IPC_SOCKET, &st, AT_SYMLINK_NOFOLLOW) == 0)
+        sharing->socket_inode = st.st_ino;
     close(dir);
     return rc;
 }
@@ -544,12 +574,14 @@ static int update_epoll(const struct nodei_ipc_server *sharing, int operation, c
 
 static void server_free(struct nodei_ipc_server *sharing)
 {
-    if (sharing->thread_started) {
+    if (sharing->thread_started && pthread_equal(sharing->thread, pthread_self())) {
+        pthread_detach(sharing->thread); /* see end_suspension() */
+    } else if (sharing->thread_started) {
         wake_listener(sharing);
         pthread_join(sharing->thread, NULL);
     }
     disconnect_all(sharing);
-    const int fds[] = {sharing->epoll, sharing->stop};
+    const int fds[] = {sharing->epoll, sharing->stop, sharing->timer};
     for (size_t i = 0; i < BASE_COUNT(fds); i++)
         if (fds[i] >= 0)
             close(fds[i]);
@@ -565,7 +597,8 @@ static int server_new(struct node *node, struct nodei_ipc_server **out, struct b
     if (!sharing)
         return base_err_no_memory(err, "share the directory");
 
-    *sharing = (struct nodei_ipc_server){.node = node, .listener = -1, .epoll = -1, .stop = -1};
+    *sharing = (struct nodei_ipc_server){
+        .node = node, .listener = -1, .epoll = -1, .stop = -1, .timer = -1};
     pthread_mutex_init(&sharing->mutex, NULL);
     pthread_cond_init(&sharing->client_removed, NULL);
 
@@ -623,4 +656,39 @@ void nodei_ipc_close(struct node *node)
         server_free(sharing);
         node->sharing = previous;
     }
+}
+
+bool nodei_ipc_suspend(struct node *node)
+{
+    static const struct itimerspec period = {{.tv_nsec = SUSPENSION_NS},
+                                             {.tv_nsec = SUSPENSION_NS}};
+    struct nodei_ipc_server *sharing = node->sharing;
+
+    pthread_mutex_lock(&sharing->mutex);
+    bool has_timer = sharing->timer >= 0;
+    if (!has_timer) {
+        sharing->timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
+        has_timer = update_epoll(sharing, EPOLL_CTL_ADD, &sharing->timer, EPOLLIN) == 0;
+    }
+
+    const bool is_suspended = sharing->is_suspended =
+        has_timer && atomic_load(&node->may_suspend) &&
+        timerfd_settime(sharing->timer, 0, &period, NULL) == 0;
+    pthread_mutex_unlock(&sharing->mutex);
+    return is_suspended;
+}
+
+bool nodei_ipc_resume(struct node *node)
+{
+    struct nodei_ipc_server *sharing = node->sharing;
+    char path[NODE_PATH_LEN_MAX];
+    struct stat st;
+    snprintf(path, sizeof path, "%s/" NODEI_IPC_SOCKET, node->dir);
+    if (lstat(path, &st) != 0 || st.st_ino != sharing->socket_inode)
+        return false;
+
+    pthread_mutex_lock(&sharing->mutex);
+    sharing->is_suspended = false;
+    pthread_mutex_unlock(&sharing->mutex);
+    return true;
 }

@@ -252,13 +252,30 @@ bool node_dirlock_is_daemon_waiting(const char *dir)
     return waiting;
 }
 
-void nodei_dirlock_release(int fd)
+void nodei_dirlock_unlock(int fd)
 {
     struct flock unlock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
-    if (fd < 0)
-        return;
-    (void)!ftruncate(fd, 0); /* the next owner need not wait for a heartbeat */
+    if (lseek(fd, 0, SEEK_END) != 0)
+        (void)!ftruncate(fd, 0); /* the next owner need not wait for a heartbeat */
     int rc = fcntl(fd, F_OFD_SETLK, &unlock);
     BASE_ASSERT(rc == 0);
+}
+
+bool nodei_dirlock_relock(int fd)
+{
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    return fcntl(fd, F_OFD_SETLK, &lock) == 0;
+}
+
+void nodei_dirlock_sign(int fd)
+{
+    (void)write_owner(fd, 0);
+}
+
+void nodei_dirlock_release(int fd)
+{
+    if (fd < 0)
+        return;
+    nodei_dirlock_unlock(fd);
     close(fd);
 }

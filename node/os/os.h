@@ -81,6 +81,13 @@ bool nodei_dirlock_heartbeat(int fd);
 #define NODEI_DIRLOCK_HEARTBEAT_MS 1000
 #define NODEI_DIRLOCK_MISSED_HEARTBEATS_MAX 4
 void nodei_dirlock_release(int fd); /* unlocks and closes; for the owner */
+/* Releases the lock, but leaves `fd` open for nodei_dirlock_relock(). */
+void nodei_dirlock_unlock(int fd);
+/* Takes the lock on a local file system again, or returns false. The caller checks that the file is
+ * still DIR/LOCK. The file names no process until nodei_dirlock_sign(), because that costs more
+ * than a short connection's read. */
+bool nodei_dirlock_relock(int fd);
+void nodei_dirlock_sign(int fd);
 /* Returns a hash of the text of node_read_boot_id(), or 0 if it is unknown. Only the first call
  * reads it. */
 uint64_t nodei_get_boot_hash(void);

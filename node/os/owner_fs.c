@@ -138,6 +138,11 @@ int nodei_owner_fs_arm(struct node_owner_fs *owner_fs, int lock_fd, struct base_
     return BASE_OK;
 }
 
+void nodei_owner_fs_revoke(struct node_owner_fs *owner_fs)
+{
+    owner_fs->lock_inode = 0; /* no file has this number */
+}
+
 void nodei_owner_fs_disarm(struct node_owner_fs *owner_fs)
 {
     owner_fs->is_armed = false;

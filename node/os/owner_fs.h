@@ -14,6 +14,8 @@ void nodei_owner_fs_init(struct node_owner_fs *owner_fs, const char *dir);
 /* Starts checking. `lock_fd` is from nodei_dirlock_acquire(), and must stay open until `owner_fs`
  * is disarmed, so that no other file gets its inode number. */
 BASE_MUST int nodei_owner_fs_arm(struct node_owner_fs *owner_fs, int lock_fd, struct base_err *err);
+/* Makes every check fail until `owner_fs` is armed again or disarmed. */
+void nodei_owner_fs_revoke(struct node_owner_fs *owner_fs);
 void nodei_owner_fs_disarm(struct node_owner_fs *owner_fs);
 
 #endif

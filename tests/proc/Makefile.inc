@@ -31,6 +31,7 @@ script_tests += \
 	tests/proc/degraded_test \
 	tests/proc/shared_threads_test \
 	tests/proc/shedding_test \
+	tests/proc/suspension_test \
 	tests/proc/deleted_test \
 	tests/proc/drop_dc_test \
 	tests/proc/isolated_dc_test \

@@ -324,3 +324,141 @@ TEST(test_interrupt_in_a_scan)
     ck_assert_int_eq(number(db, "SELECT count(*) FROM r WHERE a = 'x'"), 1000);
     sqlite3_close(db);
 }
+
+#define READ_TRANSACTION "BEGIN; SELECT v FROM r WHERE a = 'x' AND c = 1; COMMIT;"
+
+/* Checks that the end of a read transaction is still detected: the next one sees a new row. */
+static void check_transactions_end(sqlite3 *db)
+{
+    static const char count[] = "SELECT count(*) FROM r WHERE a = 'new'";
+    sqlite3 *writer = open_database();
+    run(db, "BEGIN");
+    const int64_t before = number(db, count);
+    run(db, "COMMIT; BEGIN");
+    run(writer, "INSERT INTO r SELECT 'new', count(*), '' FROM r WHERE a = 'new'");
+    ck_assert_int_eq(number(db, count), before + 1);
+    run(db, "COMMIT");
+    ck_assert_int_eq(sqlite3_close(writer), SQLITE_OK);
+}
+
+static int count_pragma(void *count, int action, const char *a, const char *b, const char *c,
+                        const char *d)
+{
+    (void)a, (void)b, (void)c, (void)d;
+    *(int *)count += action == SQLITE_PRAGMA;
+    return SQLITE_OK;
+}
+
+TEST(test_sentinel_stays_prepared)
+{
+    sqlite3 *db = open_database();
+    int pragma_count = 0;
+    sqlite3_set_authorizer(db, count_pragma, &pragma_count);
+    run(db, READ_TRANSACTION READ_TRANSACTION);
+
+    pragma_count = 0;
+    run(db, READ_TRANSACTION READ_TRANSACTION);
+    ck_assert_int_eq(pragma_count, 0);
+
+    /* Another database takes the place of the sentinel's. */
+    run(db, "DETACH ringlet_transaction; ATTACH ':memory:' AS other");
+    check_transactions_end(db);
+    run(db, "DETACH other");
+    check_transactions_end(db);
+
+    /* A close that fails has disconnected the tables. */
+    sqlite3_stmt *open = prepare(db, "SELECT 1");
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_BUSY);
+    check_transactions_end(db);
+    sqlite3_finalize(open);
+
+    run(db, "BEGIN; SELECT v FROM r WHERE a = 'x' AND c = 1");
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+TEST(test_host_finalizes_all_statements)
+{
+    sqlite3 *db = open_database();
+    for (int round = 0; round < 3; round++) {
+        check_transactions_end(db);
+
+        /* Finalizing this statement disconnects the table, because the schema has been reset. */
+        (void)prepare(db, "SELECT v FROM r WHERE a = 'x'");
+        run(db, "PRAGMA writable_schema = RESET");
+        for (sqlite3_stmt *s = sqlite3_next_stmt(db, NULL), *next; s; s = next) {
+            next = sqlite3_next_stmt(db, s);
+            sqlite3_finalize(s);
+        }
+        if (round == 2)
+            break;
+
+        /* One of these probably has the address of the sentinel's statement. */
+        sqlite3_stmt *own[8];
+        for (size_t i = 0; i < sizeof own / sizeof *own; i++)
+            own[i] = prepare(db, "SELECT 1");
+        check_transactions_end(db);
+        for (size_t i = 0; i < sizeof own / sizeof *own; i++) {
+            ck_assert_int_eq(sqlite3_stmt_status(own[i], SQLITE_STMTSTATUS_RUN, 0), 0);
+            sqlite3_finalize(own[i]);
+        }
+    }
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}
+
+/* A connection that sqlite3_close_v2() has left open must close with its last statement. */
+TEST(test_deferred_close_after_a_read_transaction)
+{
+    char wal[300];
+    sqlite3 *db = open_database();
+    run(db, READ_TRANSACTION);
+    sqlite3_stmt *open = prepare(db, "SELECT v FROM r WHERE a = 'x'");
+    ck_assert_int_eq(sqlite3_close_v2(db), SQLITE_OK);
+
+    snprintf(wal, sizeof wal, "%s/app.db-wal", dir);
+    ck_assert_int_eq(access(wal, F_OK), 0);
+    sqlite3_finalize(open);
+    ck_assert_int_eq(access(wal, F_OK), -1);
+}
+
+/* Opens, reads and closes repeatedly. Its pauses are about as long as a suspension. */
+static void *reconnect_repeatedly(void *arg)
+{
+    for (unsigned i = 0; i < 120; i++) {
+        sqlite3 *db = open_database();
+        ck_assert_int_eq(number(db, "SELECT c FROM r WHERE a = 'x' AND c = 7"), 7);
+        if (arg && i == 70)
+            run(db, "INSERT INTO r VALUES ('y', 1, '')");
+        ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+        usleep(i % 20 ? i % 4 * 1000 : 240000 + 200 * i);
+    }
+    return NULL;
+}
+
+/* Threads resume and suspend one store, in a race with each other and with its timer. */
+TEST(test_threads_reconnect)
+{
+    pthread_t other;
+    ck_assert_int_eq(pthread_create(&other, NULL, reconnect_repeatedly, NULL), 0);
+    reconnect_repeatedly(&other);
+    ck_assert_int_eq(pthread_join(other, NULL), 0);
+    usleep(300000); /* lets the timer close the store while a sanitizer is watching */
+}
+
+/* Returns the number of steps that SQLite's virtual machine takes for a query with a text key. */
+static int count_steps(sqlite3 *db, const char *sql)
+{
+    sqlite3_stmt *statement = prepare(db, sql);
+    sqlite3_bind_text(statement, 1, "x", -1, SQLITE_STATIC);
+    ck_assert_int_eq(sqlite3_step(statement), SQLITE_ROW);
+    const int steps = sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_VM_STEP, 0);
+    sqlite3_finalize(statement);
+    return steps;
+}
+
+TEST(test_bound_text_key_is_not_tested_again)
+{
+    sqlite3 *db = open_database();
+    ck_assert_int_eq(count_steps(db, "SELECT avg(c) FROM r WHERE a = ?"),
+                     count_steps(db, "SELECT avg(c) FROM r WHERE a = 'x'"));
+    ck_assert_int_eq(sqlite3_close(db), SQLITE_OK);
+}

@@ -592,6 +592,7 @@ int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, 
         .option_count = option_count,
         .report_wait = report_wait,
         .temporary = link->temporary,
+        .may_suspend = true,
         .read_only = read_only,
         .uid_gid_file = is_directory ? get_database_of_store(link, file, sizeof file) : NULL,
         .untrusted = is_directory && link->origin != VTABI_ORIGIN_FUNCTION,
@@ -649,9 +650,12 @@ int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
 
     for (struct vtabi_link *link = host->links; link; link = link->next)
         BASE_TRY(check_idle(link, err));
-    for (struct vtabi_link *link = host->links; link; link = link->next)
+    for (struct vtabi_link *link = host->links; link; link = link->next) {
+        if (link->node)
+            node_forbid_suspension(link->node);
         if (!link->temporary) /* Closing would delete the rows of the in-memory databases. */
             link_close(link);
+    }
     set_default_link(host, NULL);
     return BASE_OK;
 }
