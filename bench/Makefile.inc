@@ -41,6 +41,7 @@ BENCHES = \
 	bench/netbench \
 	bench/ringbench \
 	bench/sharebench \
+	bench/short_reads \
 	bench/startbench
 EXTRA_PROGRAMS += $(BENCHES)
 bench: $(BENCHES)
@@ -66,5 +67,7 @@ bench_netbench_SOURCES = bench/netbench.c
 bench_netbench_LDADD = libnet.la libmodel.la libbase.la
 bench_sharebench_SOURCES = bench/bench_sql.h bench/sharebench.c
 bench_sharebench_LDADD = $(SQLITE_LIBS)
+bench_short_reads_SOURCES = bench/short_reads.c
+bench_short_reads_LDADD = $(SQLITE_LIBS) -lm
 bench_startbench_SOURCES = bench/bench_sql.h bench/startbench.c
 bench_startbench_LDADD = $(SQLITE_LIBS)
