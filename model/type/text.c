@@ -34,20 +34,9 @@ static int blob_from_text(const struct modeli_kind *kind, struct base_slice text
     return BASE_OK;
 }
 
-uint8_t *modeli_escape(uint8_t *p, struct base_slice value)
+__attribute__((noinline)) static uint8_t *escape_any(uint8_t *p, struct base_slice value)
 {
     const uint8_t *from = value.data, *end = from + value.len;
-    /* An integer is mostly zeros, which need no search. Each byte is followed by FF, which the next
-     * one or the terminator overwrites unless the byte is a zero. */
-    for (; value.len <= sizeof(uint64_t) && end - from >= 4; from += 4) {
-#pragma GCC unroll 4
-        for (int i = 0; i < 4; i++) {
-            const unsigned byte = from[i];
-            base_put_le16(p, (uint16_t)(0xFF00 | byte));
-            p += 1 + !byte;
-        }
-    }
-
     while (from < end) {
         if (*from == 0) {
             *p++ = 0x00;
@@ -61,6 +50,26 @@ uint8_t *modeli_escape(uint8_t *p, struct base_slice value)
         memcpy(p, from, n);
         p += n;
         from += n;
+    }
+    *p++ = 0x00;
+    *p++ = 0x01;
+    return p;
+}
+
+uint8_t *modeli_escape(uint8_t *p, struct base_slice value)
+{
+    if (value.len != sizeof(uint32_t) && value.len != sizeof(uint64_t))
+        return escape_any(p, value);
+
+    /* An integer is mostly zeros, which need no search. Each byte is followed by FF, which the next
+     * one or the terminator overwrites unless the byte is a zero. */
+    for (const uint8_t *from = value.data; from < value.data + value.len; from += 4) {
+#pragma GCC unroll 4
+        for (int i = 0; i < 4; i++) {
+            const unsigned byte = from[i];
+            base_put_le16(p, (uint16_t)(0xFF00 | byte));
+            p += 1 + !byte;
+        }
     }
     *p++ = 0x00;
     *p++ = 0x01;

@@ -39,7 +39,8 @@ struct nodei_isolation {
     bool keeps_locks;            /* see node_session_lock_reads() */
     bool serves_txn;             /* it shares the snapshot of a transaction that may write */
     bool has_changed_schema;     /* since the last read */
-    bool is_opening, is_unsure;  /* describe the read that is being opened */
+    bool is_opening;             /* a read is being opened */
+    enum node_isolation chosen;  /* for that read, or the last one */
     size_t locking_index;        /* of its table in lock_times, or SIZE_MAX if it needs no lock */
     size_t scanned_before;       /* scanned.count before that read */
     int64_t expires_s;           /* when the first of the rows that were looked up expires */
@@ -404,15 +405,21 @@ check_columns(struct node_session *session, const struct model_table *table, str
     return BASE_OK;
 }
 
+/* Returns true if the read set must take whole tables from now on. */
+static inline bool is_read_set_full(const struct node_session *session, enum node_isolation chosen)
+{
+    const size_t size_max = chosen == NODE_ISOLATION_TRANSACTION
+                                ? session->txn.buf.len_max / READ_SET_DIVISOR
+                                : SHORT_READ_SET_BYTES;
+    return session->serial.isolation->reads.len > size_max;
+}
+
 static int begin_open(struct node_session *session, enum node_isolation chosen,
                       const struct model_table *table, const struct model_read *cmd,
                       struct base_err *err)
 {
     struct nodei_isolation *isolation = session->serial.isolation;
-    const size_t size_max = chosen == NODE_ISOLATION_TRANSACTION
-                                ? session->txn.buf.len_max / READ_SET_DIVISOR
-                                : SHORT_READ_SET_BYTES;
-    if (!cmd->pkey.len || table->view || isolation->reads.len > size_max)
+    if (!cmd->pkey.len || table->view || is_read_set_full(session, chosen))
         cmd = NULL;
     if (record_read(session, get_source_table(table), cmd) != BASE_OK)
         return base_err_no_memory(err, "read");
@@ -456,7 +463,7 @@ int nodei_begin_isolated_open(struct node_session *session, const struct model_t
     struct nodei_isolation *isolation = session->serial.isolation;
     isolation->is_opening = true;
     isolation->locking_index = SIZE_MAX;
-    isolation->is_unsure = chosen == NODE_ISOLATION_UNSURE;
+    isolation->chosen = chosen;
     const int rc = begin_open(session, chosen, table, cmd, err);
     if (rc != BASE_OK)
         return nodei_end_isolated_open(session, rc);
@@ -495,9 +502,40 @@ int nodei_end_isolated_open(struct node_session *session, int rc)
     isolation->state.reads.len = isolation->reads.len = isolation->state.validated_len;
     isolation->scanned.count = isolation->scanned_before;
     nodei_id_set_clear(&isolation->locked);
-    if (rc == BASE_E_CONFLICT && isolation->is_unsure)
+    if (rc == BASE_E_CONFLICT && isolation->chosen == NODE_ISOLATION_UNSURE)
         handle_unsure_conflict(session);
     return rc;
+}
+
+bool nodei_mark_isolation(const struct node_session *session, struct nodei_isolation_mark *mark)
+{
+    const struct nodei_isolation *isolation = session->serial.isolation;
+    if (!session->serial.txn_state || session->commit)
+        return false;
+
+    *mark = (struct nodei_isolation_mark){isolation->chosen, isolation->state.snapshot_number};
+    return mark->isolation == NODE_ISOLATION_STATEMENT ||
+           mark->isolation == NODE_ISOLATION_TRANSACTION;
+}
+
+bool nodei_repeat_isolated_read(struct node_session *session, const struct model_table *table,
+                                const struct model_read *cmd,
+                                const struct nodei_isolation_mark *mark)
+{
+    /* The tracker comes first, because it may end a transaction. */
+    const struct nodei_isolation *isolation = session->serial.isolation;
+    if (session->commit || choose_isolation(session, false) != mark->isolation)
+        return false;
+
+    const bool begins_txn = mark->isolation == NODE_ISOLATION_TRANSACTION &&
+                            !(isolation->outlives_holds && isolation->schema);
+    if (begins_txn || !session->serial.txn_state || session->txn.count ||
+        isolation->state.snapshot_number != mark->snapshot_number ||
+        isolation->has_changed_schema || get_read_time(isolation, table) != cmd->now_s)
+        return false;
+
+    const bool is_full = is_read_set_full(session, mark->isolation);
+    return record_read(session, table->id, is_full ? NULL : cmd) == BASE_OK;
 }
 
 bool nodei_is_read_time_outdated(const struct node_session *session,

@@ -12,6 +12,7 @@
 struct model_read;
 struct model_table;
 struct node_session;
+struct nodei_isolation_mark;
 
 /* For the callers of node/client.h. */
 
@@ -61,6 +62,15 @@ BASE_MUST int nodei_begin_isolated_open(struct node_session *session,
                                         const struct model_table *table, struct model_read *cmd,
                                         unsigned flags, bool *tracks_expiry, struct base_err *err);
 int nodei_end_isolated_open(struct node_session *session, int rc);
+/* Sets *mark for the read that was just opened. Returns false if that has no snapshot, or if
+ * another read like it would need a lock or a new snapshot. */
+bool nodei_mark_isolation(const struct node_session *session, struct nodei_isolation_mark *mark);
+/* Records another read of the same table, if it would be opened exactly as the marked one was: in
+ * its snapshot, at its time and without buffered writes. Otherwise, or if memory runs out, returns
+ * false, and the read must be opened as usual. */
+bool nodei_repeat_isolated_read(struct node_session *session, const struct model_table *table,
+                                const struct model_read *cmd,
+                                const struct nodei_isolation_mark *mark);
 /* Returns true if the read that was just opened as of `now_s` has waited for its lock beyond that
  * second. It must then be opened again. */
 bool nodei_is_read_time_outdated(const struct node_session *session,

@@ -15,12 +15,11 @@ static int open_read(struct node_read *read, struct base_err *err)
                                        &read->tracks_expiry, err));
 
     /* A new owner continues the transaction, so the read stays in the read set meanwhile. */
-    int rc = BASE_OK;
-    for (bool is_done = read->is_pinned && nodei_read_try_move(read); !is_done;) {
+    int rc;
+    do {
         if ((rc = nodei_read_prepare(read, err)) == BASE_OK)
             rc = nodei_read_from_backend(read, err);
-        is_done = rc != BASE_E_CLOSED || read->backend == session->node->backend;
-    }
+    } while (rc == BASE_E_CLOSED && read->backend != session->node->backend);
     BASE_TRY(nodei_end_isolated_open(session, rc));
 
     read->is_outdated =

@@ -19,7 +19,6 @@
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
-#include "node/serial/conflict/conflict.h"
 #include "node/serial/isolation.h"
 #include "node/session/reuse.h"
 #include "node/session/session.h"
@@ -228,75 +227,22 @@ int node_read_open_with_trail(struct node_session *session, const struct model_t
     return nodei_read_open(session, table, cmd, consistency, 0, trail, read_io, err);
 }
 
-static void unpin(struct node_read *read)
-{
-    read->is_pinned = false;
-    lsm_read_release_pins(read->stream.source);
-}
-
 /* Returns true if the store could move the read, which has just been opened, to another key. */
-static inline bool can_pin(const struct node_read *read)
+static bool can_pin(const struct node_read *read)
 {
-    const struct node_session *session = read->session;
-    return read->backend == &nodei_backend_local && session->serial.txn_state && !session->commit &&
-           !read->stream.txn && !read->has_page && !read->table->view && read->cmd.pkey.len &&
-           !read->cmd.filter_count;
+    return read->backend == &nodei_backend_local && !read->stream.txn && !read->has_page &&
+           !read->table->view && read->cmd.pkey.len && !read->cmd.filter_count;
 }
 
-bool nodei_read_try_move(struct node_read *read)
+/* Begins the rows of read->cmd, whose stream is open. */
+static inline void open_rows(struct node_read *read, const struct model_table *table)
 {
-    const struct node_session *session = read->session;
-    const struct nodei_txn_state *state = session->serial.txn_state;
-    if (state && !state->flags && state->snapshot_number == read->snapshot_number &&
-        !session->txn.count && !session->commit &&
-        lsm_read_move(read->stream.source, &read->cmd, NULL) == BASE_OK)
-        return true;
-
-    unpin(read);
-    return false;
-}
-
-/* Opens the read of read->cmd, which is a copy of `cmd`, through `protocol`. */
-__attribute__((always_inline)) static inline int start_read(struct node_read *read,
-                                                            const struct nodei_protocol *protocol,
-                                                            const struct model_read *cmd,
-                                                            struct base_err *err)
-{
-    struct node_session *session = read->session;
-    const struct model_table *table = read->table;
-    const struct node_backend *backend = session->node->backend;
-    const int consistency = read->consistency;
-    const unsigned flags = read->flags;
-    struct node_trail **trail = read->trail;
-
-    read->tracks_expiry = read->is_outdated = false;
-    const int rc = protocol->open_read(read, err);
-    if (rc != BASE_OK) {
-        if (read->is_pinned)
-            unpin(read);
-        end_recording(read);
-        if (rc == BASE_E_CLOSED && backend != session->node->backend)
-            return nodei_read_open(session, table, cmd, consistency, flags, trail, &read, err);
-        return base_err_wrap(err, rc, "read %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
-                             BASE_SLICE_ARG(table->name));
-    }
-
-    if (cmd->keeps_pins && !read->is_pinned && (read->is_pinned = can_pin(read)))
-        read->snapshot_number = session->serial.txn_state->snapshot_number;
-
-    bool may_skip = read->cmd.pkey.len == 0 || read->cmd.filter_count > 0;
-    model_rows_open(&read->rows, &read->cmd, table, may_skip ? &read->poll : read->stream.source);
+    const struct model_read *cmd = &read->cmd;
+    const bool may_skip = cmd->pkey.len == 0 || cmd->filter_count > 0;
+    model_rows_open(&read->rows, cmd, table, may_skip ? &read->poll : read->stream.source);
     read->is_lookup = read->tracks_expiry && cmd->pkey.len &&
                       (!table->clustering_count || model_command_names_rows(cmd));
     read->row_count = read->tracks_expiry ? ROWS_PER_POLL : 0;
-    read->open = true;
-    session->open_reads++;
-
-    if (BASE_LIKELY(!read->is_outdated))
-        return BASE_OK;
-
-    node_read_close(read);
-    return nodei_read_open(session, table, cmd, consistency, flags, trail, &read, err);
 }
 
 int nodei_read_open(struct node_session *session, const struct model_table *table,
@@ -322,10 +268,32 @@ int nodei_read_open(struct node_session *session, const struct model_table *tabl
     read->consistency = consistency;
     read->flags = flags;
     read->trail = trail;
+    read->tracks_expiry = read->is_outdated = false;
     read->cmd = *cmd;
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
-    return start_read(read, nodei_get_protocol(session), cmd, err);
+
+    const struct node_backend *backend = session->node->backend;
+    const int rc = nodei_get_protocol(session)->open_read(read, err);
+    if (rc != BASE_OK) {
+        end_recording(read);
+        if (rc == BASE_E_CLOSED && backend != session->node->backend)
+            return nodei_read_open(session, table, cmd, consistency, flags, trail, read_io, err);
+        return base_err_wrap(err, rc, "read %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
+                             BASE_SLICE_ARG(table->name));
+    }
+
+    open_rows(read, table);
+    read->is_pinned =
+        cmd->keeps_pins && can_pin(read) && nodei_mark_isolation(session, &read->mark);
+    read->open = true;
+    session->open_reads++;
+
+    if (BASE_LIKELY(!read->is_outdated))
+        return BASE_OK;
+
+    node_read_close(read);
+    return nodei_read_open(session, table, cmd, consistency, flags, trail, read_io, err);
 }
 
 /* Returns true if the read was opened by the parent process, before a fork. */
@@ -334,44 +302,36 @@ static bool is_inherited(const struct node_read *read)
     return read->age != read->session->node->age;
 }
 
-/* Ends the rows of an open read, but not its stream. */
-static inline void close_rows(struct node_read *read)
-{
-    read->rows.source = NULL; /* the stream is kept for reuse */
-    model_rows_close(&read->rows);
-    BASE_ASSERT(read->session->open_reads > 0);
-    read->session->open_reads--;
-}
-
 bool node_read_is_pinned(const struct node_read *read)
 {
     return read->is_pinned;
 }
 
-int node_read_move(struct node_read *read, const struct model_read *cmd, int consistency,
-                   struct node_trail **trail, struct base_err *err)
+bool node_read_move(struct node_read *read, struct base_slice pkey, struct model_slices slices,
+                    bool reversed, uint64_t row_limit)
 {
     struct node_session *session = read->session;
     struct node *node = session->node;
+    const struct model_table *table = read->rows.table;
+    struct model_read *cmd = &read->cmd;
     BASE_ASSERT(read->open && read->is_pinned);
 
-    if (cmd->filter_count || consistency != read->consistency || node->backend != read->backend ||
-        is_inherited(read) || node->forked || node->must_reconnect ||
-        nodei_get_protocol(session) != &nodei_protocol_serial) {
-        node_read_close(read);
-        return nodei_read_open(session, read->table, cmd, consistency, 0, trail, &read, err);
-    }
+    if (node->backend != read->backend || is_inherited(read) || node->forked ||
+        node->must_reconnect || nodei_get_protocol(session) != &nodei_protocol_serial ||
+        cmd->epoch != node_schema_epoch(node))
+        return false;
 
-    read->open = false;
-    close_rows(read);
-    read->trail = trail;
-    read->cmd.pkey = cmd->pkey;
-    read->cmd.slices = cmd->slices;
-    read->cmd.reversed = cmd->reversed;
-    read->cmd.row_limit = cmd->row_limit;
-    read->cmd.takes_batches = cmd->takes_batches;
-    read->cmd.now_s = cmd->now_s;
-    return start_read(read, &nodei_protocol_serial, cmd, err);
+    cmd->pkey = pkey;
+    cmd->slices = slices;
+    cmd->reversed = reversed;
+    cmd->row_limit = row_limit;
+    if (!nodei_repeat_isolated_read(session, table, cmd, &read->mark) ||
+        lsm_read_move(read->stream.source, cmd, NULL) != BASE_OK)
+        return false;
+
+    /* Without filters and pages, the rows have allocated nothing that would have to be freed. */
+    open_rows(read, table);
+    return true;
 }
 
 static inline int fetch(struct node_read *read, struct model_live_row *row,
@@ -502,7 +462,7 @@ void node_read_close(struct node_read *read)
 {
     if (!read || !read->open)
         return;
-    read->open = read->is_pinned = false;
+    read->open = false;
 
     if (node_is_forked(read->session->node))
         return;
@@ -511,13 +471,16 @@ void node_read_close(struct node_read *read)
         return;
     }
 
-    close_rows(read);
+    read->rows.source = NULL; /* the stream is kept for reuse */
+    model_rows_close(&read->rows);
     if (read->has_page)
         free_stream(read);
     else
         read->backend->release_stream(&read->stream);
 
     end_recording(read);
+    BASE_ASSERT(read->session->open_reads > 0);
+    read->session->open_reads--;
 }
 
 void node_read_free(struct node_read *read)

@@ -16,6 +16,12 @@ BASE_MUST int nodei_read_open(struct node_session *session, const struct model_t
                               struct node_trail **trail, struct node_read **read,
                               struct base_err *err);
 
+/* The conditions under which a standalone store has served a read. */
+struct nodei_isolation_mark {
+    enum node_isolation isolation;
+    uint64_t snapshot_number;
+};
+
 struct node_read {
     struct node_session *session;
     struct model_read cmd; /* copy of the caller's command, with now_s filled in */
@@ -31,9 +37,9 @@ struct node_read {
     unsigned flags;                     /* a set of enum nodei_read_flag */
     unsigned age;                       /* node->age when opened; detects a fork */
     bool open;
-    bool is_pinned;                /* see node_read_is_pinned() */
-    uint64_t snapshot_number;      /* of the snapshot that a pinned read sees */
-    bool tracks_expiry, is_lookup; /* for nodei_note_expiry() */
+    bool is_pinned;                   /* see node_read_is_pinned() */
+    struct nodei_isolation_mark mark; /* under which a pinned read was opened */
+    bool tracks_expiry, is_lookup;    /* for nodei_note_expiry() */
     bool has_page; /* the stream reads from `page`, or is a lookup (node/buffer/lookup.h) */
     struct base_buf page;
     uint32_t row_count;
@@ -47,9 +53,6 @@ struct node_read {
 /* Waits for the backend and sets read->backend. The stream keeps the memory of the previous read if
  * that had the same backend. Returns INVALID if a materialized view cannot be read now. */
 BASE_MUST int nodei_read_prepare(struct node_read *read, struct base_err *err);
-/* Points the stream of a pinned read at read->cmd, if its snapshot is the one that a new read would
- * see. Otherwise releases the stream and returns false, so that the caller prepares and opens it. */
-bool nodei_read_try_move(struct node_read *read);
 /* Opens the prepared stream as the backend's rows, merged with the transaction's writes. */
 BASE_MUST int nodei_read_from_backend(struct node_read *read, struct base_err *err);
 /* Opens the prepared stream as `rows`, which reads from `page`. Takes ownership of both. */

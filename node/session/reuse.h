@@ -3,6 +3,7 @@
 #ifndef NODE_SESSION_REUSE_H
 #define NODE_SESSION_REUSE_H
 
+#include "model/row/merge.h"
 #include "node/client.h"
 
 /* Returns false if each read of the table must be made exactly when it is needed, because opening
@@ -37,11 +38,10 @@ void node_read_reject_row(struct node_read *read, const struct model_live_row *r
  * in this process's store, without filters or buffered writes. The caller may then leave it open
  * for node_read_move(), and overwrite the keys of its command meanwhile. */
 bool node_read_is_pinned(const struct node_read *read);
-/* Has the effect of closing such a read and opening it with node_read_open_with_trail(), but keeps
- * what the store has pinned if the snapshot is still the same. `cmd` may differ from the previous
- * command only in its key, slices, direction, row limit, filters and `takes_batches`. The read is closed
- * after a failure. */
-BASE_MUST int node_read_move(struct node_read *read, const struct model_read *cmd, int consistency,
-                             struct node_trail **trail, struct base_err *err);
+/* Has the effect of closing such a read and opening it again with these members of its command, but
+ * keeps what the store has pinned. Returns false if it cannot, as when the snapshot, the schema,
+ * the transaction or the store's owner has changed. The caller must then close the read. */
+BASE_MUST bool node_read_move(struct node_read *read, struct base_slice pkey,
+                              struct model_slices slices, bool reversed, uint64_t row_limit);
 
 #endif

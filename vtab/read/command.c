@@ -49,8 +49,7 @@ static bool can_use_batches(const struct cursor *c)
             c->plan.prefix_count < c->binding->table->clustering_count);
 }
 
-/* Sets what depends on the transaction, and all that the previous run may have changed. */
-static void reset_command(struct cursor *c)
+void vtabi_command_reset(struct cursor *c)
 {
     const struct model_table *table = c->binding->table;
     const enum node_protection protection = node_txn_get_protection(c->link->session, table);
@@ -62,7 +61,6 @@ static void reset_command(struct cursor *c)
     run->notes_values = protection == NODE_PROTECT_VALUES;
     run->is_remote = node_max_concurrent_reads(c->link->session) > 1;
     run->indexed_list = NULL;
-    run->tests_rows = c->plan.filter_count > 0;
 
     c->cmd.reversed = c->plan.reversed;
     c->cmd.filters = NULL;
@@ -172,8 +170,8 @@ int vtabi_command_bind(struct cursor *c, int argc, sqlite3_value **argv, struct 
     const struct vtabi_plan *plan = &c->plan;
     const int limit_at = argc - plan->limit - plan->offset;
     int at = 0;
-    reset_command(c);
 
+    c->run.tests_rows = plan->filter_count > 0;
     c->run.expected_rows = read_limit(plan, argv + limit_at);
     if (vtabi_cursor_may_expect_one_row(c) && get_history(c)->has_stopped_at_first_row)
         c->run.expected_rows = 1;

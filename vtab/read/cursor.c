@@ -71,6 +71,7 @@ static void limit_to_minimum(struct cursor *c)
 /* Converts xFilter's arguments, and chooses the strategy for them. */
 static inline int begin_run(struct cursor *c, int argc, sqlite3_value **argv, struct base_err *err)
 {
+    vtabi_command_reset(c);
     BASE_TRY(vtabi_command_bind(c, argc, argv, err));
     c->strategy = c->reader = &strategies[choose_reader(c)];
 
@@ -306,23 +307,11 @@ __attribute__((cold, noinline)) static int change_binding(struct cursor *c, stru
     return base_err_no_memory(err, NULL);
 }
 
-/* Returns true if vtabi_table_bind() would have nothing to do, because an earlier run of this
- * execution has bound the cursor to this process's store, whose schema has not changed since. */
-static inline bool is_still_bound(const struct cursor *c)
-{
-    const struct vtabi_table *table = c->table;
-    const struct vtabi_link *link = table->link;
-    return c->link && c->link == link && c->run.has_snapshot && !c->run.is_remote && c->binding &&
-           c->binding == table->binding && !link->owned_changes &&
-           c->binding->schema->epoch == node_schema_epoch(link->node);
-}
-
 /* Binds the cursor to the table as the current transaction must see it. */
 static inline int cursor_bind(struct cursor *c, struct base_err *err)
 {
     struct vtabi_table *table = c->table;
-    if (!is_still_bound(c))
-        BASE_TRY(vtabi_table_bind(table, err));
+    BASE_TRY(vtabi_table_bind(table, err));
     if (c->binding != table->binding)
         BASE_TRY(change_binding(c, err));
 
@@ -396,14 +385,28 @@ static inline void begin_execution(struct cursor *c, const char *idx_str)
     vtabi_usage_begin(&e->usage, c->table->link);
 }
 
+static inline bool has_plan(const struct cursor *c, const char *idx_str)
+{
+    return c->prepared.idx_str == idx_str && c->prepared.plan_count == c->table->host->plan_count;
+}
+
+static inline int check_retested_terms(const struct cursor *c, const char *idx_str,
+                                       sqlite3_value **argv, struct base_err *err)
+{
+    if (!c->plan.retested_count)
+        return BASE_OK;
+    return vtabi_check_retested_terms(c->table, c->binding, idx_str, c->plan.retested_count, argv,
+                                      err);
+}
+
 /* Makes the cursor ready for a run of the plan in `idx_str`, or returns why it may not run. */
 static inline int enter_plan(struct cursor *c, const char *idx_str, sqlite3_value **argv,
                              struct base_err *err)
 {
-    const uint64_t plan_count = c->table->host->plan_count;
-    const bool is_first = ++c->execution.filter_calls == 1;
-    if (c->prepared.idx_str != idx_str || c->prepared.plan_count != plan_count) {
-        c->prepared = (struct vtabi_preparation){.idx_str = idx_str, .plan_count = plan_count};
+    const bool is_first = c->execution.filter_calls == 1;
+    if (!has_plan(c, idx_str)) {
+        c->prepared = (struct vtabi_preparation){.idx_str = idx_str,
+                                                 .plan_count = c->table->host->plan_count};
         vtabi_plan_load(idx_str, &c->plan);
     }
     if (is_first)
@@ -421,10 +424,7 @@ static inline int enter_plan(struct cursor *c, const char *idx_str, sqlite3_valu
         BASE_TRY(vtabi_check_comparisons(c->table, &c->plan, err));
         c->prepared.has_safe_text = get_history(c)->comparisons == VTABI_TEXT_SAFE;
     }
-    if (c->plan.retested_count)
-        return vtabi_check_retested_terms(c->table, c->binding, idx_str, c->plan.retested_count,
-                                          argv, err);
-    return BASE_OK;
+    return check_retested_terms(c, idx_str, argv, err);
 }
 
 /* Reading. */
@@ -545,7 +545,7 @@ __attribute__((cold, noinline)) static int report_read_error(struct cursor *fail
 }
 
 /* Prepares the table for writes to the rows that the cursor is about to return. */
-static void reset_write_state(struct cursor *c)
+static inline void reset_write_state(struct cursor *c)
 {
     struct vtabi_table *table = c->table;
     table->scan_consistency = c->run.consistency;
@@ -560,7 +560,7 @@ static void reset_write_state(struct cursor *c)
                                &get_history(c)->write_isolation);
 }
 
-/* Runs the plan in `idx_str` on a cursor that has no run, and moves to the first row. */
+/* Begins a run of the plan in `idx_str` on a cursor that has none. */
 static inline int start_run(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv,
                             struct base_err *err)
 {
@@ -568,10 +568,35 @@ static inline int start_run(struct cursor *c, const char *idx_str, int argc, sql
     BASE_TRY(begin_run(c, argc, argv, err));
     reset_write_state(c);
     if (c->run.is_remote && c->execution.filter_calls > 1)
-        BASE_TRY(vtabi_lookups_begin(c, argc, argv, err));
+        return vtabi_lookups_begin(c, argc, argv, err);
+    return BASE_OK;
+}
 
-    c->run.eof = false;
-    return advance(c, err);
+/* Does the same with the read that an earlier run has left, if that can be moved. The binding, the
+ * permission and the command are then still valid, and only the arguments are new. Returns false
+ * otherwise, and leaves any error to start_run(). */
+static inline bool repeat_run(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv)
+{
+    if (!c->single.pinned || !c->prepared.is_valid || !has_plan(c, idx_str) ||
+        c->link->owned_changes)
+        return false;
+
+    c->run.visited_rows = 0;
+    c->run.accepts_batches = c->cmd.takes_batches;
+    c->cmd.reversed = c->plan.reversed;
+    if (check_retested_terms(c, idx_str, argv, NULL) == BASE_OK &&
+        vtabi_command_bind(c, argc, argv, NULL) == BASE_OK) {
+        if (c->plan.may_be_minimum)
+            limit_to_minimum(c);
+        if (vtabi_single_move(c)) {
+            c->strategy = c->reader = &strategies[choose_reader(c)];
+            reset_write_state(c);
+            return true;
+        }
+    }
+
+    end_run(c);
+    return false;
 }
 
 int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *idx_str, int argc,
@@ -584,7 +609,13 @@ int vtabi_cursor_filter(sqlite3_vtab_cursor *cursor, int idx_num, const char *id
 
     leave_run(c);
     c->table->host->filter_count++;
-    const int rc = start_run(c, idx_str, argc, argv, &err);
+    c->execution.filter_calls++;
+
+    int rc = BASE_OK;
+    if (!repeat_run(c, idx_str, argc, argv))
+        rc = start_run(c, idx_str, argc, argv, &err);
+    if (rc == BASE_OK)
+        rc = advance(c, &err);
     return BASE_LIKELY(rc == BASE_OK) ? SQLITE_OK : report_read_error(c, rc, &err);
 }
 

@@ -88,6 +88,7 @@ struct vtabi_execution {
 struct vtabi_single {
     struct part_read part;
     size_t position;          /* for next_command() */
+    bool has_row;             /* the open part has yielded one */
     struct node_read *pinned; /* the previous lookup's read, which is still open, or NULL */
 };
 
@@ -155,12 +156,17 @@ static inline bool vtabi_cursor_may_expect_one_row(const struct cursor *c)
            !get_history(c)->has_read_past_first_row;
 }
 
-/* Sets part->cmd to the command that all parts share, with the present row limit. With filters
- * there is none, because they may reject rows. A ranked read sets its own. */
+/* Returns the row limit of the next read. With filters there is none, as they may reject rows. */
+static inline uint64_t vtabi_cursor_get_row_limit(const struct cursor *c)
+{
+    return c->plan.filter_count ? UINT64_MAX : c->run.expected_rows;
+}
+
+/* Sets part->cmd to the command that all parts share. A ranked read sets its own row limit. */
 static inline void vtabi_part_init_command(struct cursor *c, struct part_read *part)
 {
     if (!c->ranked)
-        c->cmd.row_limit = c->plan.filter_count ? UINT64_MAX : c->run.expected_rows;
+        c->cmd.row_limit = vtabi_cursor_get_row_limit(c);
     part->cmd = c->cmd;
 }
 
@@ -175,8 +181,11 @@ BASE_MUST int vtabi_cursor_prepare(struct cursor *c, int argc, sqlite3_value **a
 
 /* Sets what depends only on the plan and the binding. */
 void vtabi_command_prepare(struct cursor *c);
-/* Sets the rest, and the run's limit, consistency level, request and filters, from xFilter's
- * arguments. No part may be open. Returns INVALID for an unsuitable argument, LIMIT or NOMEM. */
+/* Sets what depends on the transaction, and all that an earlier run may have changed. No part may
+ * be open. */
+void vtabi_command_reset(struct cursor *c);
+/* Sets the run's limit, consistency level, request and filters from xFilter's arguments. Returns
+ * INVALID for an unsuitable argument, LIMIT or NOMEM. */
 BASE_MUST int vtabi_command_bind(struct cursor *c, int argc, sqlite3_value **argv,
                                  struct base_err *err);
 
@@ -185,10 +194,8 @@ BASE_MUST int vtabi_command_bind(struct cursor *c, int argc, sqlite3_value **arg
 /* Opens a read like node_read_open(), for vtabi_link_release_read(). *read is NULL on failure. */
 BASE_MUST int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd,
                                      struct node_read **read, struct base_err *err);
-/* Opens the read of part->cmd. It takes over `pinned`, a read of the same plan for which
- * node_read_is_pinned() is true, or NULL. After a failure the part is not open. */
-BASE_MUST int vtabi_part_open(struct cursor *c, struct part_read *part, struct node_read *pinned,
-                              struct base_err *err);
+/* Opens the read of part->cmd. After a failure the part is not open. */
+BASE_MUST int vtabi_part_open(struct cursor *c, struct part_read *part, struct base_err *err);
 /* Calls `open`, which opens parts, and repeats a transactional lookup if that is harmless.
  * `is_first` says that no part of the run has been opened yet. */
 BASE_MUST int vtabi_parts_look_up(struct cursor *c, bool is_first,
@@ -208,6 +215,9 @@ BASE_MUST int vtabi_parts_finish(struct cursor *c, struct base_err *err);
 BASE_MUST int vtabi_single_fetch(struct cursor *c, struct base_err *err);
 BASE_MUST int vtabi_single_fetch_row(struct cursor *c, struct base_err *err);
 void vtabi_single_stop(struct cursor *c);
+/* Opens the part of a new run by moving c->single.pinned, which must be set, to the request's key.
+ * Returns false if the run must open its reads as usual. */
+BASE_MUST bool vtabi_single_move(struct cursor *c);
 /* Releases the read that a run has left for the next one of its plan, if there is one. */
 void vtabi_single_unpin(struct cursor *c);
 bool vtabi_partition_next_command(struct cursor *c, size_t *position, struct part_read *part);

@@ -118,7 +118,7 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
         struct part_read *part = get_part(list, list->open_count);
         if (!vtabi_list_next_command(c, &list->position, part))
             break;
-        BASE_TRY(vtabi_part_open(c, part, NULL, err));
+        BASE_TRY(vtabi_part_open(c, part, err));
 
         if (list->open_count)
             get_part(list, list->open_count - 1)->next = part;

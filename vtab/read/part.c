@@ -19,24 +19,13 @@ int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd, struc
     return rc;
 }
 
-int vtabi_part_open(struct cursor *c, struct part_read *part, struct node_read *pinned,
-                    struct base_err *err)
+int vtabi_part_open(struct cursor *c, struct part_read *part, struct base_err *err)
 {
     part->next = NULL;
     part->result = NULL;
     part->is_unread = true;
     part->passed_count = 0;
 
-    if (pinned && !c->run.uses_lookups) {
-        const int rc = node_read_move(part->read = pinned, &part->cmd, c->run.consistency,
-                                      &c->execution.trail, err);
-        if (rc != BASE_OK)
-            vtabi_link_release_read(c->link, pinned);
-        return rc;
-    }
-
-    if (pinned)
-        vtabi_link_release_read(c->link, pinned);
     if (c->run.uses_lookups)
         return vtabi_lookups_open(c, part, err);
     return vtabi_cursor_open_read(c, &part->cmd, &part->read, err);

@@ -25,17 +25,45 @@ static inline int open_part(struct cursor *c, struct base_err *err)
     if (!c->reader->next_command(c, &s->position, &s->part))
         return BASE_OK;
 
-    struct node_read *pinned = s->pinned;
-    s->pinned = NULL;
+    if (s->pinned)
+        vtabi_single_unpin(c);
     s->part.cmd.keeps_pins = c->execution.filter_calls > 1 && c->strategy == c->reader;
-    BASE_TRY(vtabi_part_open(c, &s->part, pinned, err));
+    BASE_TRY(vtabi_part_open(c, &s->part, err));
     c->part = &s->part;
     return BASE_OK;
+}
+
+/* The session checks that the schema and the owner are those of the earlier runs, so the result
+ * needs no check of its own. */
+bool vtabi_single_move(struct cursor *c)
+{
+    const struct vtabi_request *request = &c->request;
+    struct vtabi_single *s = &c->single;
+    const struct model_slices slices =
+        request->whole_partitions ? c->cmd.slices
+                                  : (struct model_slices){request->ranges, request->range_count};
+    if (request->part_count != 1 || !slices.count || c->cmd.filter_count)
+        return false;
+
+    const struct vtabi_key_span *span = request->parts;
+    const struct base_slice pkey = base_slice(request->keys.data + span->at, span->pkey_len);
+    c->cmd.row_limit = vtabi_cursor_get_row_limit(c);
+    if (!node_read_move(s->pinned, pkey, slices, c->cmd.reversed, c->cmd.row_limit)) {
+        vtabi_single_unpin(c);
+        return false;
+    }
+
+    s->part.read = s->pinned;
+    s->pinned = NULL;
+    s->position = 1;
+    c->part = &s->part;
+    return true;
 }
 
 static inline void close_part(struct cursor *c)
 {
     struct node_read *read = vtabi_part_end(c);
+    c->single.has_row = false;
     if (c->single.part.cmd.keeps_pins && read && node_read_is_pinned(read))
         c->single.pinned = read;
     else
@@ -51,7 +79,7 @@ int vtabi_single_fetch(struct cursor *c, struct base_err *err)
 
     if (c->part) {
         BASE_TRY(vtabi_part_fetch(c, err));
-        if (c->row.live.pkey.len)
+        if ((c->single.has_row = c->row.live.pkey.len > 0))
             return BASE_OK;
         close_part(c);
     }
@@ -61,7 +89,7 @@ int vtabi_single_fetch(struct cursor *c, struct base_err *err)
 /* A snapshot need not be asked for the end after the only row. */
 int vtabi_single_fetch_row(struct cursor *c, struct base_err *err)
 {
-    if (!c->part)
+    if (!c->single.has_row)
         return vtabi_single_fetch(c, err);
 
     close_part(c);
