@@ -159,19 +159,21 @@ static int step_to_number(sqlite3_stmt *statement)
 #define JOIN "SELECT n FROM ids CROSS JOIN k ON k.id = ids.id"
 #define SUBQUERY "SELECT (SELECT n FROM k WHERE k.id = ids.id) FROM ids"
 
-/* The lookups see the connection's own writes at once, and no others. */
+/* The lookups see the connection's own writes at once, and no others. The writes are in CQL,
+ * because planning another statement would make the cursor start afresh. */
 static void check_lookups_beside_writes(const char *sql)
 {
     sqlite3 *db = open_database();
     sqlite3_stmt *join = begin_lookups(db, sql);
-    run(db, "UPDATE k SET n = 41 WHERE id = 4");
+    run(db, "SELECT ringlet_cql('UPDATE lab.k SET n = 41 WHERE id = 4')");
     ck_assert_int_eq(step_to_number(join), 41);
     ck_assert_int_eq(step_to_number(join), 50);
 
-    run(db, "BEGIN; UPDATE k SET n = 61 WHERE id = 6; UPDATE k SET n = 71 WHERE id = 7");
-    ck_assert_int_eq(step_to_number(join), 61);
-    run(db, "COMMIT");
+    run(db, "BEGIN");
+    ck_assert_int_eq(step_to_number(join), 60);
+    run(db, "SELECT ringlet_cql('UPDATE lab.k SET n = 71 WHERE id = 7')");
     ck_assert_int_eq(step_to_number(join), 71);
+    run(db, "COMMIT");
 
     sqlite3 *other = open_database();
     run(other, "SELECT ringlet_cql('UPDATE lab.k SET n = 81 WHERE id = 8')");

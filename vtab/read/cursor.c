@@ -578,7 +578,7 @@ static inline int start_run(struct cursor *c, const char *idx_str, int argc, sql
 static inline bool repeat_run(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv)
 {
     if (!c->single.pinned || !c->prepared.is_valid || !has_plan(c, idx_str) ||
-        c->link->owned_changes)
+        c->binding != c->table->binding || c->link->owned_changes)
         return false;
 
     c->run.visited_rows = 0;
