@@ -138,8 +138,8 @@ static bool needs_several_cells(const struct model_vectors *v)
 }
 
 /* Decodes a regular column of a batch without a block. Reaching a cell means passing those before
- * it, so all columns are decoded together as soon as a second one is needed. A reader with a row limit has
- * no filters of its own, and so needs all the columns that it has requested. */
+ * it, so all columns are decoded together as soon as a second one is needed. A reader with a row
+ * limit has no filters of its own, and so needs all the columns that it has requested. */
 static int decode_cells(struct model_vectors *v, uint32_t id, struct base_slice *out)
 {
     const size_t count = v->batch.end, column_size = count * sizeof *out;

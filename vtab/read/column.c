@@ -1,5 +1,5 @@
-/* xColumn, which returns the values of a cursor's current row. Each column has a decoder, which
- * is chosen once for a binding. The general paths are not inlined, so that the others stay short. */
+/* xColumn, which returns the values of a cursor's current row. Each column has a decoder, which is
+ * chosen once for a binding. The general paths are not inlined, so that the others stay short. */
 #include "vtab/search/search.h"
 
 #include "base/json.h"

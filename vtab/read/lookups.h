@@ -17,9 +17,10 @@ static inline bool vtabi_cursor_may_drive(const struct cursor *outer, const stru
 
 /* lookups.c */
 
-/* Sets c->run.uses_lookups if the scan that vtabi_cursor_prepare() has prepared for these arguments may
- * use remembered results. It may fetch the scan together with others, and then prepares it again.
- * Returns NOMEM or an error of that function, but leaves the error of a read to its reader. */
+/* Sets c->run.uses_lookups if the scan that vtabi_cursor_prepare() has prepared for these arguments
+ * may use remembered results. It may fetch the scan together with others, and then prepares it
+ * again. Returns NOMEM or an error of that function, but leaves the error of a read to its
+ * reader. */
 BASE_MUST int vtabi_lookups_begin(struct cursor *c, int argc, sqlite3_value **argv,
                                   struct base_err *err);
 /* Works like vtabi_cursor_open_read() in such a scan. Sets part->result if the rows must be taken
