@@ -13,7 +13,8 @@
  *     The inputs of the merge are in the same order.
  *  2. An SSTable with clustering bounds has no partition deletion and no static row.
  *  3. Until the SSTables are listed, `unopened_from` is the bound of the whole version. Afterwards
- *     it is that of the last element of s->files, which is sorted so that the nearest comes last. */
+ *     it is that of the last element of s->files, which is sorted so that the nearest comes last.
+ */
 #include "lsm/read/read_private.h"
 
 #include "lsm/sstable/format.h"

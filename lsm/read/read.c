@@ -505,8 +505,8 @@ static inline void set_merge_options(struct lsmi_read *s, const struct model_rea
 }
 
 /* Selects the rows by the command's list of row keys or by a secondary index, if either applies,
- * and otherwise opens all sources. `indexed` is the table's description if an index may be used. Takes
- * ownership of `extra`. */
+ * and otherwise opens all sources. `indexed` is the table's description if an index may be used.
+ * Takes ownership of `extra`. */
 static inline int open_rows(struct lsmi_read *s, struct lsmi_desc *indexed,
                             const struct model_read *cmd, struct model_source *const *extra,
                             size_t extra_count, struct base_err *err)

@@ -1,4 +1,4 @@
-/* The source (partition iterator) that lsm_read returns, which the files of this directory share. */
+/* The source (partition iterator) that lsm_read returns. The files of this directory share it. */
 #ifndef LSM_READ_READ_PRIVATE_H
 #define LSM_READ_READ_PRIVATE_H
 
@@ -169,8 +169,8 @@ BASE_MUST int lsmi_read_select_by_rank(struct lsmi_read *s, const struct lsmi_lo
 BASE_MUST int lsmi_read_select_nearest(struct lsmi_read *s, const struct lsmi_lookup_config *config,
                                        struct base_buf *row_keys, struct base_err *err);
 /* Opens an index read through the cheapest usable index that serves a filter of `cmd`. Sets
- * s->indexed unless there is none; the caller then reads all rows. `desc` is used only during the call. If it
- * is NULL, the read returns the rows listed in cmd->row_keys. */
+ * s->indexed unless there is none; the caller then reads all rows. `desc` is used only during the
+ * call. If it is NULL, the read returns the rows listed in cmd->row_keys. */
 BASE_MUST int lsmi_index_read_open(struct lsmi_read *s, struct lsmi_desc *desc,
                                    const struct model_read *cmd, struct base_err *err);
 /* Implements the source's partition() for an index read. */

@@ -170,7 +170,7 @@ static void remove_slot(struct shard *s, size_t at)
     lsmi_block_unpin(b);
 }
 
-/* Removes a block from its map and returns true, unless it is pinned or the map has just used it. */
+/* Removes a block from its map and returns true, unless it is pinned or was just used there. */
 static bool try_detach(struct lsmi_block *b)
 {
     return !atomic_exchange_explicit(&b->was_found, false, memory_order_relaxed) &&

@@ -272,7 +272,7 @@ const struct nodei_option nodei_options[] = {
      snitch_words,
      "Source of the data centre and rack. The default uses `dc` and `rack`; the others are "
      "`SimpleSnitch`, `Ec2Snitch` and `Ec2MultiRegionSnitch`."},
-    {"file_cache_size", NULL, NODEI_KIND_SIZE, FIELD(file_cache_size), 1 * MIB, 16 * TIB, "auto",
+    {"file_cache_size", NULL, NODEI_KIND_SIZE, FIELD(file_cache_size), 1 * KIB, 16 * TIB, "auto",
      auto_words,
      "Size of the cache of decompressed blocks, indexes and filters. Allocated only as data is "
      "read."},

@@ -141,7 +141,9 @@ class Embedded(Ringlet):
 
     def start(self):
         journal, path = self.rng.choice(("WAL", "DELETE")), self.directory + "/app.db"
-        self.connect = f"SELECT ringlet_open('{path}-ringlet', 'transaction_size_max={TRANSACTION_SIZE_MAX // 1024}KiB')"
+        cache = "auto" if journal == "WAL" else "16KiB"  # The small one evicts blocks while statements are paused.
+        self.connect = (f"SELECT ringlet_open('{path}-ringlet', 'transaction_size_max={TRANSACTION_SIZE_MAX // 1024}KiB', "
+                        f"'file_cache_size={cache}')")
         self.shared = self.make_layout(f"the defining {journal} file", path, is_shared=True)
         self.shared_fraction = self.rng.choice((0, 0.4, 0.4, 1))
 

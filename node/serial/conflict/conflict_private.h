@@ -25,9 +25,7 @@ struct nodei_store_txn {
     bool is_waiting;                 /* it has a request in the queue that is not granted */
     atomic_bool has_locks;           /* `held` has IDs; may be read without the mutex */
 
-    /* A spin lock for the members below, which every statement takes twice. Its holder only copies
-     * them, and takes no other lock. */
-    atomic_bool is_locked;
+    pthread_mutex_t mutex; /* protects the members below; taken after nodei_conflicts.mutex */
     uint64_t serial;
     struct nodei_snapshot snapshot;
 };

@@ -3,7 +3,6 @@
  *
  * The record may be missing although the session has read, after a change of owner or a fork. The
  * numbers of the last writes then decide alone whether its reads still hold. */
-#include <sched.h>
 #include <unistd.h>
 
 #include "lsm/read/snapshot.h"
@@ -14,17 +13,6 @@
 enum { DRAIN_POLL_US = 500, DRAIN_POLLS_MAX = 4000 };
 
 /* Records. */
-
-static inline void lock_txn(struct nodei_store_txn *txn)
-{
-    while (atomic_exchange_explicit(&txn->is_locked, true, memory_order_acquire))
-        sched_yield();
-}
-
-static inline void unlock_txn(struct nodei_store_txn *txn)
-{
-    atomic_store_explicit(&txn->is_locked, false, memory_order_release);
-}
 
 static struct nodei_store_txn *find_txn(const struct nodei_conflicts *conflicts, uint64_t id)
 {
@@ -41,6 +29,7 @@ int nodei_store_txn_attach(struct node_session *session, struct base_err *err)
     pthread_mutex_lock(&conflicts->mutex);
     struct nodei_store_txn *txn = find_txn(conflicts, session->serial.txn_state->id);
     if (!txn && (txn = calloc(1, sizeof *txn))) {
+        pthread_mutex_init(&txn->mutex, NULL);
         txn->held.txn = txn;
         txn->held.is_granted = true;
         txn->client_id = session->serial.client_id;
@@ -60,11 +49,11 @@ int nodei_store_txn_attach(struct node_session *session, struct base_err *err)
 static inline void replace_snapshot(struct nodei_store_txn *txn, uint64_t serial,
                                     struct nodei_snapshot snapshot)
 {
-    lock_txn(txn);
+    pthread_mutex_lock(&txn->mutex);
     struct lsm_read_snapshot *old = txn->snapshot.rows;
     txn->serial = serial;
     txn->snapshot = snapshot;
-    unlock_txn(txn);
+    pthread_mutex_unlock(&txn->mutex);
 
     if (old)
         lsm_read_snapshot_release(old);
@@ -73,11 +62,11 @@ static inline void replace_snapshot(struct nodei_store_txn *txn, uint64_t serial
 /* Returns a new reference to the snapshot of the transaction number `serial`, or an empty one. */
 static struct nodei_snapshot get_snapshot(struct nodei_store_txn *txn, uint64_t serial)
 {
-    lock_txn(txn);
+    pthread_mutex_lock(&txn->mutex);
     const struct nodei_snapshot snapshot =
         txn->serial == serial ? txn->snapshot : (struct nodei_snapshot){0};
     (void)lsm_read_snapshot_acquire(snapshot.rows);
-    unlock_txn(txn);
+    pthread_mutex_unlock(&txn->mutex);
     return snapshot;
 }
 
@@ -90,6 +79,7 @@ static void discard_txn(struct nodei_conflicts *conflicts, struct nodei_store_tx
         return;
 
     base_hash_remove(&conflicts->txns, &txn->in_table);
+    pthread_mutex_destroy(&txn->mutex);
     free(txn);
 }
 

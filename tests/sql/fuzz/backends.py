@@ -57,6 +57,13 @@ class Spilling(Standalone):
         connection.execute("SELECT ringlet_open(?, 'transaction_size_max=1KiB')", (self.node,)).fetchall()
 
 
+class Evicting(Standalone):
+    """A store whose block cache holds a few blocks, so that blocks are evicted while cursors are open."""
+
+    def prepare_connection(self, connection):
+        connection.execute("SELECT ringlet_open(?, 'file_cache_size=16KiB')", (self.node,)).fetchall()
+
+
 class Shared(Standalone):
     """A store that outlives a history, which therefore drops its keyspace."""
 
@@ -235,4 +242,4 @@ class ExistingServer(Shared):
 
 
 BACKENDS = {"standalone": Standalone, "second-process": SecondProcess, "http": Http, "role": AsRole, "cassandra": Cassandra,
-            "spilling": Spilling, "keyspace": Keyspace, "stale": Stale}
+            "spilling": Spilling, "evicting": Evicting, "keyspace": Keyspace, "stale": Stale}
