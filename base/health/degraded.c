@@ -131,8 +131,8 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
     [BASE_DEGRADED_PARTITION_STALLED] =
         {"partition_stalled", BASE_OK,
          "a conditional write or a commit to a partition stays undecided or unapplied",
-         "Remove the cause that `ringlet status` names on this node; the write then completes by "
-         "itself."},
+         "Start or reconnect the replicas that are down, and fix any error that this node reports "
+         "for the write; it then completes by itself."},
     [BASE_DEGRADED_HINTS_STALLED] =
         {"hints_stalled", BASE_OK, "a reachable node does not accept the hints of a table",
          "Remove the cause that `ringlet status` names on this node; delivery then resumes by "

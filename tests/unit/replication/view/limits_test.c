@@ -405,6 +405,22 @@ TEST(a_full_feed_refuses_a_batch_before_it_is_logged)
     ck_assert_uint_eq(repl_get_stats(w.nodes[0].repl)->hints_created, 0);
 }
 
+/* The replicas store the entry themselves. The last one responds after the client's error. */
+TEST(a_batch_that_two_full_feeds_refuse_may_take_effect)
+{
+    begin(3, 3, 1000);
+    fill_feed(&w.nodes[0]);
+    fill_feed(&w.nodes[1]);
+    cluster_node_pause(&w.nodes[2]);
+    const struct repl_outcome *outcome = await(start_batch("fed"));
+    ck_assert_ptr_nonnull(strstr(outcome->err.text, "may still take effect as a whole"));
+
+    cluster_node_resume(&w.nodes[2]);
+    settle();
+    ck_assert_uint_ge(count_rows("fed", KEY), 1);
+    ck_assert_uint_ge(count_rows("plain", 0), 10);
+}
+
 TEST(a_logged_batch_exceeds_a_feed)
 {
     begin(4, 3, 1000);
@@ -540,6 +556,8 @@ TEST(a_partition_without_a_majority_is_reported)
     cluster_node_kill(&w.nodes[2], false);
     cluster_run(&w, 30 * CLUSTER_S);
     ck_assert_str_eq(get_stall("plain"), "no majority has decided it");
+    ck_assert_ptr_nonnull(strstr(base_degraded_states[BASE_DEGRADED_PARTITION_STALLED].remedy,
+                                 "replicas that are down"));
 
     start_all();
     settle();
