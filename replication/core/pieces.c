@@ -6,7 +6,9 @@
  *     being handled, or has a timer that discards it when the peer has stopped waiting.
  *  2. A piece may be lost, late or duplicated. A request is handled only when it is complete.
  *     Stripes are appended in order, so the reply to one acknowledges all before it.
- *  3. A failure after which the request may have been executed is reported as TIMEOUT. */
+ *  3. A failure after which the request may have been executed is reported as TIMEOUT.
+ *  4. A request that was refused or abandoned is "kept" for a while. It is never handled again, and
+ *     only supplies the offer for a retry. */
 #include "replication/core/pieces.h"
 
 #include "replication/replication.h"
@@ -23,13 +25,16 @@
  * TCP assumes too. It starts afresh, unless it is long and has reached IDLE_PACE_BYTES. */
 #define LINK_IDLE_NS UINT64_C(500000000)
 #define IDLE_PACE_BYTES ((size_t)256 << 10)
+#define KEEP_NS UINT64_C(70000000000) /* longer than the backoff of hints */
+#define KEPT_MAX 64u                  /* together they hold at most two of the largest messages */
+#define MATCH_BYTES 256u              /* of a first piece, by which a retry is recognized */
 
 struct repli_transfer {
     struct repli_transfer *next;
     struct base_uuid peer;
     uint32_t generation;
     uint8_t verb; /* as in struct repli_piece */
-    bool is_promise;
+    bool is_promise, is_kept;
     uint64_t number;
     struct repli_assembly data;
     uint64_t sent_ns, sent_len; /* of the latest piece of a reply */
@@ -121,14 +126,15 @@ static bool is_paced(unsigned verb)
     return verb == REPL_VERB_WRITE || verb == REPL_VERB_WRITE_BATCH || verb == REPL_VERB_BATCH ||
            verb == REPL_VERB_WRITE_OWED || verb == REPL_VERB_WRITE_CHECK ||
            verb == REPL_VERB_WRITE_IF || verb == REPL_VERB_FORWARD || verb == REPL_VERB_CUSTODY ||
+           verb == REPL_VERB_HINTED || verb == REPL_VERB_REPAIR ||
            verb == REPL_VERB_PAXOS_PREPARE || verb == REPL_VERB_PAXOS_ACCEPT;
 }
 
-/* Returns whether this is a page or a read repair that a large row has made much larger than usual.
+/* Returns whether this is a page that a large row has made much larger than usual.
  * The threshold is higher within a data centre, so that the largest pages of a scan stay whole. */
 static bool has_large_row(const struct repl *repl, struct base_uuid peer, unsigned verb, size_t len)
 {
-    if ((verb != REPL_VERB_READ && verb != REPL_VERB_COPY && verb != REPL_VERB_REPAIR) ||
+    if ((verb != REPL_VERB_READ && verb != REPL_VERB_COPY) ||
         len <= repl->config.message_size_max / PIECES_PER_MESSAGE)
         return false;
 
@@ -182,6 +188,26 @@ size_t repli_get_stripe_size(struct repl *repl, struct base_uuid peer, size_t pi
 
 /* Offers. */
 
+/* Returns the most bytes that another request holds of the `left` ones that may follow `piece`. A
+ * retry may have a different header, so the bodies are aligned at their ends. */
+static struct base_slice find_earlier_attempt(const struct repl *repl, struct base_slice piece,
+                                              size_t left)
+{
+    struct base_slice held = {0};
+    for (const struct repli_transfer *t = repl->transfers; t; t = t->next) {
+        const struct base_buf *body = &t->data.body;
+        if (!t->verb || piece.len < MATCH_BYTES || body->len_max < left + MATCH_BYTES)
+            continue;
+
+        const size_t at = body->len_max - left;
+        if (body->len > at + held.len &&
+            memcmp(body->data + at - MATCH_BYTES, piece.data + piece.len - MATCH_BYTES,
+                   MATCH_BYTES) == 0)
+            held = base_slice(body->data + at, body->len - at);
+    }
+    return held;
+}
+
 int repli_assembly_add(struct repl *repl, struct repli_assembly *a, const struct repli_piece *piece,
                        bool may_offer)
 {
@@ -199,7 +225,9 @@ int repli_assembly_add(struct repl *repl, struct repli_assembly *a, const struct
     if (!may_offer || left <= 1)
         return BASE_OK;
 
-    const struct base_slice held = repl->paxos_hooks->find_continuation(repl, piece->bytes);
+    struct base_slice held = repl->paxos_hooks->find_continuation(repl, piece->bytes);
+    if (!held.len && piece->offset == 0)
+        held = find_earlier_attempt(repl, piece->bytes, left);
     a->offered = held.len < left ? held.len : left - 1;
     base_put_le64(a->offer, a->offered);
     base_digest(held.data, a->offered, a->offer + 8);
@@ -242,22 +270,49 @@ bool repli_piece_decode(struct base_slice body, struct repli_piece *out)
 
 /* Transfers. */
 
+static void drop_early_stripes(struct repl *repl, struct repli_transfer *t)
+{
+    for (struct repl_inbound *in; (in = t->early); repli_drop(repl, in))
+        t->early = in->next;
+}
+
 static void transfer_free(struct repl *repl, struct repli_transfer *t)
 {
     struct repli_transfer **at = &repl->transfers;
     while (*at != t)
         at = &(*at)->next;
     *at = t->next;
-    for (struct repl_inbound *in; (in = t->early); repli_drop(repl, in))
-        t->early = in->next;
+    drop_early_stripes(repl, t);
     repli_timer_disarm(repl, &t->timer);
     base_buf_fini(&t->data.body);
     free(t);
 }
 
+/* Keeps a request (invariant 4). The oldest ones beyond the limits are freed, which may include
+ * `kept` itself. */
+static void transfer_keep(struct repl *repl, struct repli_transfer *kept)
+{
+    kept->is_kept = true;
+    kept->in = NULL;
+    drop_early_stripes(repl, kept);
+    repli_timer_arm_after(repl, &kept->timer, KEEP_NS);
+
+    uint64_t count = 0, bytes = 0;
+    for (struct repli_transfer *t = repl->transfers, *next; t; t = next) {
+        next = t->next;
+        if (t->is_kept && (++count > KEPT_MAX ||
+                           (bytes += t->data.body.len_max) > 2 * repl->config.message_size_max))
+            transfer_free(repl, t);
+    }
+}
+
 static void on_abandoned(struct repl *repl, struct repli_timer *timer)
 {
-    transfer_free(repl, BASE_CONTAINER(timer, struct repli_transfer, timer));
+    struct repli_transfer *t = BASE_CONTAINER(timer, struct repli_transfer, timer);
+    if (t->verb && !t->is_kept)
+        transfer_keep(repl, t);
+    else
+        transfer_free(repl, t);
 }
 
 /* Keeps the transfer for as long as the sender of `in` waits for one reply. A PREPARE may wait for
@@ -298,7 +353,7 @@ static struct repli_transfer *find_transfer(const struct repl *repl, const struc
                                             const struct repli_piece *piece)
 {
     struct repli_transfer *t = repl->transfers;
-    while (t && !(t->number == piece->number && t->verb == piece->verb &&
+    while (t && !(!t->is_kept && t->number == piece->number && t->verb == piece->verb &&
                   t->data.body.len_max == piece->total && t->generation == in->message.generation &&
                   base_uuid_equal(t->peer, in->message.sender)))
         t = t->next;
@@ -458,14 +513,19 @@ struct repl_inbound *repli_pieces_handle(struct repl *repl, struct repl_inbound 
     return NULL;
 }
 
-struct base_buf repli_pieces_detach(struct repl *repl, struct repl_inbound *in)
+struct base_buf repli_pieces_detach(struct repl *repl, struct repl_inbound *in, bool is_refused)
 {
     struct repli_transfer *t = repl->transfers;
     struct base_buf body = {0};
     while (t && t->in != in)
         t = t->next;
-    if (t) {
-        in->message = t->last;
+    if (!t)
+        return body;
+
+    in->message = t->last;
+    if (is_refused) {
+        transfer_keep(repl, t);
+    } else {
         body = t->data.body;
         base_buf_init(&t->data.body, 0);
         transfer_free(repl, t);

@@ -10,8 +10,8 @@
  * several TCP connections. All but the last are one-way messages.
  *
  * The receiver of a piece may already hold the bytes that follow it, as a value that it has
- * accepted in Paxos. It then makes an "offer", which is their length and digest. The sender skips
- * those bytes if its own are the same. */
+ * accepted in Paxos or from an attempt that has failed. It then makes an "offer", which is their
+ * length and digest. The sender skips those bytes if its own are the same. */
 #ifndef REPLICATION_CORE_PIECES_H
 #define REPLICATION_CORE_PIECES_H
 
@@ -75,8 +75,8 @@ struct repl_inbound *repli_pieces_handle(struct repl *repl, struct repl_inbound 
 void repli_pieces_reply(struct repl *repl, struct repl_inbound *in, struct base_slice body);
 /* Must precede the release of `in`. Detaches the request that repli_pieces_handle() put into it, if
  * any, and returns its body. The caller frees that after the release, since a reply may borrow from
- * it. */
-struct base_buf repli_pieces_detach(struct repl *repl, struct repl_inbound *in);
+ * it. With `is_refused` the result is empty, and the body is kept for a retry or freed at once. */
+struct base_buf repli_pieces_detach(struct repl *repl, struct repl_inbound *in, bool is_refused);
 /* Frees the incomplete transfers. All other inbound requests must have been released. */
 void repli_pieces_close(struct repl *repl);
 

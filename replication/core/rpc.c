@@ -499,7 +499,8 @@ struct repli_peer repli_member_peer(const struct repl *repl, size_t member)
 static void release_request(struct repl *repl, struct repl_inbound *in,
                             const struct base_message *message)
 {
-    struct base_buf request = repli_pieces_detach(repl, in);
+    struct base_buf request =
+        repli_pieces_detach(repl, in, message && (message->flags & BASE_MESSAGE_FAILED));
     struct base_shared *forwarded = in->forwarded;
 
     repl_permit_release(repl, &in->ticket.permit, true);

@@ -417,11 +417,14 @@ static void finish_with_failure(struct repli_fetch *f)
 
 static void finish_with_timeout(struct repli_fetch *f)
 {
-    struct tally t = count_contacts(f);
-    base_err_set(&f->err, BASE_E_TIMEOUT, "%s - received only %u responses of %u.",
-                 f->phase == REPLI_FETCH_REPAIR ? "Operation timed out (read repair)"
-                                                : "Operation timed out",
-                 t.responded, f->required);
+    if (f->phase == REPLI_FETCH_REPAIR)
+        base_err_set(&f->err, BASE_E_TIMEOUT,
+                     "Operation timed out - the replicas differ, and one has not acknowledged its "
+                     "read repair.");
+    else
+        base_err_set(&f->err, BASE_E_TIMEOUT,
+                     "Operation timed out - received only %u responses of %u.",
+                     count_contacts(f).responded, f->required);
     finish(f, BASE_E_TIMEOUT);
 }
 
@@ -674,6 +677,9 @@ static void send_repair(struct repli_fetch *f, struct repli_contact *c)
     f->repaired_bytes += c->repair.len;
 
     if (!c->self) {
+        /* Anti-entropy repair chooses the size of its pages, but cannot divide a large row. */
+        c->call.is_paced_by_caller =
+            f->is_repair && c->repair.len <= repl->config.message_size_max / 8;
         c->call.done = on_peer_repair_done;
         repli_call_start(repl, &c->call, c->peer, f->lane, REPL_VERB_REPAIR,
                          base_buf_view(&c->repair),

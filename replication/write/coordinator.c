@@ -557,9 +557,8 @@ static void slot_send(struct repl *repl, struct repli_slot *slot, struct repli_f
     }
     slot->call.done = call_done;
     slot->call.extended = on_call_extended;
-    /* Hinted handoff fits its steps to the link, but cannot divide one large mutation. */
-    slot->call.is_paced_by_caller = unit->op->deferred_us && unit->mutation_count > 1 &&
-                                    unit->op->write && !unit->op->write->batch_id;
+    /* Hinted handoff fits its steps to the link, but cannot divide one large hint. */
+    slot->call.is_paced_by_caller = unit->op->retry && unit->op->retry->fits_link;
     slot->call.bytes = unit->bytes;
     repli_fanout_add(repl, fanout, &slot->call, &repl->ring->members[member]);
 }

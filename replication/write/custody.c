@@ -4,7 +4,7 @@
  *
  * If the consistency level needs no other data centre, the coordinator sends nothing there, and the
  * custodian writes at once. Otherwise the coordinator sends the write itself, and the custodian
- * stands by. It writes only if the coordinator has not released it after STANDBY_NS. A custody is
+ * stands by. It writes only if the coordinator has not released it in time. A custody is
  * named by a hash of its mutations, so a write and its twin (repl_write.has_twin) share one.
  *
  * Invariants:
@@ -110,7 +110,9 @@ void repli_custody_release(struct repl *repl, const struct repli_write_unit *uni
     for (const struct repli_slot *slot = unit->slots; slot < unit->slots + unit->slot_count; slot++)
         is_owed |= slot->is_remote && slot->state != REPLI_SLOT_ACKED &&
                    slot->hint != REPLI_HINT_STORED && !slot->failed_permanently;
-    if (!is_owed)
+
+    /* The op that replaces a dropped one has its own custodian, but a twin relies on this one. */
+    if (!is_owed || (unit->op->dropped && !unit->op->is_committed))
         notify_custodian(repl, unit->custody, CUSTODY_RELEASE);
 }
 
@@ -173,6 +175,15 @@ struct repli_custody {
 static uint64_t hash_custody(struct base_uuid coordinator, uint64_t number)
 {
     return base_get_le64(coordinator.bytes) ^ number;
+}
+
+/* Returns how long a custody stands by. The coordinator renews that time after each piece of a
+ * large write, but one piece may take up to two timeouts. A second copy of a small write costs
+ * little, so it waits less. */
+static uint64_t get_standby_ns(const struct repl *repl, size_t len)
+{
+    const uint64_t ns = len * REPLI_REMOTE_NS_PER_BYTE, max_ns = 2 * repl->config.write_timeout_ns;
+    return STANDBY_NS + (ns < max_ns ? ns : max_ns);
 }
 
 static void release_admission(struct repl *repl, struct repli_custody *c)
@@ -278,7 +289,8 @@ static int take_custody(struct repl *repl, const struct repl_inbound *in, bool s
         .repl = repl, .coordinator = in->message.sender, .number = number, .admitted = cost};
     base_hash_insert(&repl->writes->custodies, &c->by_number, hash_custody(c->coordinator, number));
     repli_admit_unconditionally(repl, cost);
-    repli_timer_start(repl, &c->timer, begin_write, stands_by ? STANDBY_NS : 0);
+    repli_timer_start(repl, &c->timer, begin_write,
+                      stands_by ? get_standby_ns(repl, mutations.len) : 0);
 
     base_buf_init(&c->mutations, SIZE_MAX);
     const int rc = model_mutations_put_with_epoch(&c->mutations, mutations, in->message.epoch);
@@ -314,7 +326,7 @@ void repli_custody_handle(struct repl *repl, struct repl_inbound *in)
     else if (c && kind == CUSTODY_RELEASE && repli_timer_is_armed(&c->timer))
         custody_free(repl, c);
     else if (c && kind == CUSTODY_RENEW && repli_timer_is_armed(&c->timer) && !repl->draining)
-        repli_timer_arm_after(repl, &c->timer, STANDBY_NS);
+        repli_timer_arm_after(repl, &c->timer, get_standby_ns(repl, c->mutations.len));
     repli_respond(repl, in, rc, (struct base_slice){0}, err.text);
 }
 

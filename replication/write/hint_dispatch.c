@@ -598,9 +598,9 @@ static void finish_local_write(struct repl_store_op *op)
                 base_slice_str(op->err.text), repli_own_receipt(op->repl));
 }
 
-/* Returns the timeout of a message of `len` bytes. A hint cannot be divided, so a large one would
- * block a slow link for ever if its time did not grow. Within a data centre, the first attempt gets
- * no extra time. */
+/* Returns the timeout of a message of which `len` bytes travel at once. Even a small one would
+ * block a very slow link for ever if its time did not grow. Within a data centre, the first attempt
+ * gets no extra time. */
 static uint64_t get_timeout_ns(const struct repl *repl, const struct repli_hint_queue *queue,
                                const struct ring_member *member, size_t len)
 {
@@ -620,6 +620,7 @@ static void send_step(struct repl *repl, struct repli_hint_pass *pass)
         repli_now(repl) + (rate > 0 ? bytes * UINT64_C(1000000000) / rate : 0) + 1;
 
     bool send = pass->send.len > 0, rewrite = pass->rewrite.len > 0;
+    const bool fits_link = bytes <= 2 * pass->message_bytes; /* A larger step travels in pieces. */
     pass->step_ns = repli_now(repl);
     pass->in_flight += (unsigned)send + (unsigned)rewrite;
 
@@ -634,9 +635,11 @@ static void send_step(struct repl *repl, struct repli_hint_pass *pass)
         struct base_buf body = pass->send; /* freed at once, because the call copies it */
         base_buf_init(&pass->send, SIZE_MAX);
         pass->call.done = hinted_call_done;
+        pass->call.is_paced_by_caller = fits_link;
         repli_call_start(repl, &pass->call, repli_member_peer(repl, (size_t)member), REPL_LANE_BULK,
                          REPL_VERB_HINTED, base_buf_view(&body),
-                         get_timeout_ns(repl, pass->queue, &repl->ring->members[member], body.len));
+                         get_timeout_ns(repl, pass->queue, &repl->ring->members[member],
+                                        fits_link ? body.len : MESSAGE_BYTES_MIN));
         base_buf_fini(&body);
     }
 
@@ -645,6 +648,7 @@ static void send_step(struct repl *repl, struct repli_hint_pass *pass)
         pass->write.spec.mutation_count = pass->rewrite_count;
         pass->write.spec.consistency = BASE_CL_ONE;
         pass->write.done = written;
+        pass->queue->retry.fits_link = fits_link;
         pass->queue->retry.source = pass->queue->host_id;
         pass->queue->retry.keeps_rejected = !is_isolated(pass);
         repli_write_retry(repl, &pass->write, pass->rewrite_deferred_us, &pass->sync,

@@ -7,7 +7,8 @@
  *     unit is met for each of its partitions.
  *  2. Nothing is sent until all mutations are known to be valid and all units to have enough live
  *     replicas.
- *  3. A unit of a logged batch is never split, so each replica applies its part as one group. */
+ *  3. A unit of a logged batch is never split, so each replica applies its part as one group.
+ *     That also holds when a hint, a replay or a custodian repeats it. */
 #include "replication/write/write_private.h"
 
 #include "base/consistency.h"
@@ -93,7 +94,10 @@ static uint64_t hash_write_set(const struct ring_range *range)
 
 static bool has_capacity(const struct planner *p, const struct repli_write_unit *unit, size_t size)
 {
-    return p->logged || unit->size + size <= REPLI_WRITE_MESSAGE_MAX;
+    /* A repeated batch has grown by its epochs, and may follow other hints. */
+    const size_t repeated_max = p->repl->config.batch_size_max / 2 * 3;
+    return p->logged || unit->size + size <= REPLI_WRITE_MESSAGE_MAX ||
+           (p->op->retry && unit->size + size <= repeated_max);
 }
 
 static struct repli_write_unit *new_unit(struct planner *p, const struct ring_range *range)

@@ -245,6 +245,8 @@ static void op_replan(struct repl *repl, struct repli_write_op *op)
 
     op->pending++;
     op->dropped = start_write(repl, write, origin, deadline_ns, deferred_us, sync, retry);
+    if (op->dropped) /* Its transfers would only compete with those of the new op. */
+        repli_op_stop_waiting(repl, op);
     repli_op_release(repl, op);
 }
 

@@ -55,6 +55,7 @@ struct repli_retry {
      * replica accepts it, instead of storing those hints again. */
     struct base_uuid source;
     bool keeps_rejected; /* no error of a replica counts as permanent */
+    bool fits_link;      /* the caller has fitted its size to the link, so it needs no pieces */
 };
 
 #define REPLI_SCOPE_NONE UINT16_MAX

@@ -7,9 +7,11 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/transaction.h"
+#include "model/schema/change.h"
 #include "model/type/key.h"
 #include "replication/core/pieces.h"
 #include "replication/paxos/transaction_private.h"
+#include "ring/members.h"
 #include "tests/sim/cluster_wire.h"
 #include "tests/unit/replication/write/write_lib.h"
 
@@ -19,12 +21,15 @@ enum { KEY = 7, VALUE_BYTES = 1000000, LINK_BYTES_S = 250000, PARTITIONS = 250 }
 
 /* Each test runs in a process of its own, and may change these before it starts its cluster. */
 static uint64_t near_bytes_s = 100 << 20, far_bytes_s = LINK_BYTES_S, trip_ns = 30 * CLUSTER_MS;
+static uint64_t write_timeout_ns; /* 0: the default */
 
 static void tune(struct cluster_options *o)
 {
     o->link_bytes_s = near_bytes_s;
     o->dc_link_bytes_s = far_bytes_s;
     o->dc_delay_ns = trip_ns / 2;
+    if (write_timeout_ns)
+        o->config.write_timeout_ns = write_timeout_ns;
     o->lsm.commitlog_segment_size = 16 << 20;
     o->lsm.commitlog_total_size = 256 << 20;
     o->lsm.memtable_size_max = 64 << 20;
@@ -597,6 +602,127 @@ TEST(messages_of_one_write_leave_room_for_other_requests)
     ck_assert_int_eq(wt_finish(&t), BASE_OK);
     ck_assert_uint_lt(w.now_ns - began_ns, 2 * 6 * TRANSFER_NS);
     wt_write_fini(&t);
+    wt_end();
+}
+
+enum { ROWS = 8, TOTAL_BYTES = 3 * VALUE_BYTES };
+
+/* Starts a logged batch of one partition, with a mutation for each row, as a COMMIT makes it. */
+static void begin_rows(struct wt_write *t, size_t node, int consistency)
+{
+    wt_write_init(t, consistency);
+    t->write.spec.logged = true;
+    for (int c = 0; c < ROWS; c++)
+        wt_add(t, node, KEY, c, get_text(TOTAL_BYTES / ROWS - 1000 * (size_t)c), 0);
+    wt_begin(t, node);
+}
+
+/* Changes the replicas of another keyspace, which outdates all requests in flight. */
+static void change_placement(void)
+{
+    static char name[] = "a";
+    const uint64_t before = w.nodes[NEAR].repl->ring->placement_epoch;
+    struct model_option options[] = {{BASE_SLICE_LIT("class"), BASE_SLICE_LIT("SimpleStrategy")},
+                                     {BASE_SLICE_LIT("replication_factor"), BASE_SLICE_LIT("1")}};
+    name[0]++;
+    const struct model_keyspace keyspace = {.name = base_slice_str(name),
+                                            .replication = {options, BASE_COUNT(options)}};
+    struct model_change change = {
+        .kind = MODEL_CHANGE_KEYSPACE_CREATE, .keyspace = keyspace.name, .keyspace_new = &keyspace};
+    wt_change(NEAR, &change);
+
+    options[1].value = BASE_SLICE_LIT("2");
+    change.kind = MODEL_CHANGE_KEYSPACE_ALTER;
+    wt_change(NEAR, &change);
+    ck_assert_uint_gt(w.nodes[NEAR].repl->ring->placement_epoch, before);
+}
+
+/* Runs until the distant replica has the rows, of which it must never show only some. */
+static void await_rows(void)
+{
+    const uint64_t began_ns = w.now_ns;
+    for (int count = 0; count < ROWS; cluster_run(&w, 50 * CLUSTER_MS)) {
+        for (int c = 0; c < ROWS; c++)
+            count += wt_get(FAR, KEY, c)[0] == 'v';
+        ck_assert_int_eq(count % ROWS, 0);
+        ck_assert_uint_lt(w.now_ns - began_ns, 120 * CLUSTER_S);
+    }
+    cluster_run(&w, 60 * CLUSTER_S);
+}
+
+/* The hint goes to its host, or to all replicas because ownership has changed since it was stored.
+ * Its delivery is undisturbed, outdated by another change, or interrupted. */
+TEST_LOOP(large_hint_crosses_once_and_is_applied_whole, 0, 6)
+{
+    struct wt_write t;
+    start_cluster(1);
+    cluster_run(&w, 30 * CLUSTER_S);
+    repl_hints_pause(w.nodes[NEAR].repl, true);
+    wt_isolate(FAR, true);
+    cluster_run(&w, 30 * CLUSTER_S);
+    begin_rows(&t, NEAR, BASE_CL_ONE);
+    ck_assert_int_eq(wt_finish(&t), BASE_OK);
+    wt_isolate(FAR, false);
+    cluster_run(&w, 30 * CLUSTER_S);
+    if (_i % 2)
+        change_placement();
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    const uint64_t before_bytes = cw_get_sent_bytes(&w);
+    repl_hints_pause(w.nodes[NEAR].repl, false);
+    cluster_run(&w, 2 * TRANSFER_NS);
+    if (_i / 2 == 1)
+        change_placement();
+    if (_i / 2 == 2) {
+        w.options.lost_verb = REPL_VERB_PIECE;
+        cluster_run(&w, w.options.config.write_timeout_ns);
+        w.options.lost_verb = 0;
+    }
+
+    await_rows();
+    ck_assert_uint_lt(cw_get_sent_bytes(&w) - before_bytes, 5 * TOTAL_BYTES / 4);
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* Ownership changes during a client's write, or one piece takes longer than a custodian's usual
+ * wait. The client sends two copies in its own data centre, and one to a new custodian. */
+TEST_LOOP(large_write_of_a_client_crosses_once, 0, 2)
+{
+    struct wt_write t;
+    write_timeout_ns = 10 * CLUSTER_S;
+    start_cluster_with_client(1);
+    const uint64_t before_bytes = cw_get_sent_bytes(&w);
+    begin_rows(&t, coordinator, BASE_CL_QUORUM);
+    cluster_run(&w, 2 * TRANSFER_NS);
+    if (_i) {
+        change_placement();
+    } else {
+        cluster_node_pause(&w.nodes[FAR]);
+        cluster_run(&w, 3 * CLUSTER_S);
+        cluster_node_resume(&w.nodes[FAR]);
+    }
+
+    ck_assert_msg(wt_finish(&t) == BASE_OK, "%s", t.write.outcome.err.text);
+    await_rows();
+    ck_assert_uint_lt(cw_get_sent_bytes(&w) - before_bytes, (_i ? 21 : 13) * TOTAL_BYTES / 4);
+    wt_write_fini(&t);
+    wt_end();
+}
+
+/* The page has the usual size, but needs longer than the read's timeout to cross. */
+TEST(read_repair_follows_its_pieces)
+{
+    far_bytes_s = LINK_BYTES_S / 2;
+    start_cluster(1);
+    repl_hints_enable(w.nodes[NEAR].repl, false);
+    wt_isolate(FAR, true);
+    cluster_run(&w, 30 * CLUSTER_S);
+    ck_assert_int_eq(wt_put(NEAR, KEY, 1, get_text(VALUE_BYTES), BASE_CL_ONE), BASE_OK);
+    wt_isolate(FAR, false);
+    cluster_run(&w, 30 * CLUSTER_S);
+
+    ck_assert_int_eq(wt_look(NEAR, KEY, BASE_CL_QUORUM)[0], 'v');
     wt_end();
 }
 

@@ -131,7 +131,7 @@ TEST(a_repair_that_is_not_acknowledged_is_a_timeout)
     struct model_read cmd = rw_command(&world, 0);
     world.nodes[1].repairs_silent = world.nodes[2].repairs_silent = true;
     rw_read(&world, 0, &cmd, BASE_CL_QUORUM, 100, &r);
-    rw_expect_failure(&r, BASE_E_TIMEOUT, "read repair");
+    rw_expect_failure(&r, BASE_E_TIMEOUT, "has not acknowledged its read repair");
     ck_assert_uint_eq(repl_get_stats(world.nodes[0].repl)->read_timeouts, 1);
     rw_fini(&world);
     struct rw_options options = three; /* no repair if the table disables it */

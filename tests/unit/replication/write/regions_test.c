@@ -187,6 +187,8 @@ TEST(large_hint_crosses_a_slow_link)
 
     ck_assert_int_eq(wt_put(0, 1, 1, large, BASE_CL_LOCAL_QUORUM), BASE_OK);
     w.options.lost_verb = REPL_VERB_PIECE; /* The write itself would cross in pieces. */
+    cluster_run(&w, w.options.config.write_timeout_ns);
+    w.options.lost_verb = 0;
     cluster_run(&w, 150 * CLUSTER_S);
     ck_assert_uint_eq(wt_stats(0)->hints_dispatched, 3);
     wt_end();
