@@ -52,9 +52,10 @@ struct repli_request_class {
     struct repli_ticket_queue queue;
     double limit;
     size_t running;
-    uint64_t average_ns;  /* a moving average of the latency */
-    double average_share; /* likewise of repl_permit.share */
-    uint64_t started_ns;  /* when its latest request started */
+    uint64_t average_ns;     /* a moving average of the latency */
+    double average_share;    /* likewise of repl_permit.share */
+    uint64_t started_ns;     /* when its latest request started */
+    uint64_t started_sum_ns; /* of the running requests, modulo 2^64 */
     bool is_scan;
     /* Its clients and connections, by repl_permit.senders. Those with equal hashes count as one. */
     struct sender {
@@ -152,7 +153,7 @@ static struct repli_request_class *acquire_class(struct repli_overload *o,
         return class;
 
     if (class->limit < LIMIT_MIN) {
-        class->limit = LIMIT_INITIAL;
+        class->limit = ticket->is_scan ? LIMIT_MIN : LIMIT_INITIAL;
     } else {
         TAILQ_REMOVE(&o->idle, queue, link);
         o->idle_count--;
@@ -218,6 +219,26 @@ static double count_running(const struct repli_overload *o, const struct repli_r
     return (double)(class->running * (class->is_scan ? o->scan_class_count : 1));
 }
 
+/* Returns the latency in nanoseconds at which the limit of the class neither grows nor shrinks. It
+ * is TARGET_NS for a large limit, and about six times that for the smallest. A heavy class thus
+ * yields first, and keeps the delay below the target of a light one, as in Google's Swift. The
+ * round trips to distant members do not count as delay. */
+static double get_target_ns(const struct repl *repl, const struct repli_request_class *class)
+{
+    const double lightness = 2 * LIMIT_MIN / (2 * LIMIT_MIN + class->limit);
+    return (double)(repl->config.lease_scale * TARGET_NS) * (1 + 7 * lightness) +
+           3 * (double)repl->round_trip_ns;
+}
+
+/* Returns the mean age in nanoseconds of the running scans of a class, or 0 if it has none. Scans
+ * differ in cost a thousandfold, so the latency of earlier ones says little about these. */
+static uint64_t get_scan_age_ns(const struct repli_request_class *class, uint64_t now_ns)
+{
+    return class->is_scan && class->running
+               ? (class->running * now_ns - class->started_sum_ns) / class->running
+               : 0;
+}
+
 /* Returns whether the limits allow the class another request. */
 static bool may_start(const struct repl *repl, const struct repli_request_class *class,
                       uint64_t now_ns)
@@ -225,9 +246,13 @@ static bool may_start(const struct repl *repl, const struct repli_request_class 
     const uint64_t bytes_max = repl->config.requests_max_bytes;
     const double running = count_running(repl->overload, class);
 
-    /* All running requests may be stuck on one partition. Another one, which probably concerns
+    /* Scans that are late share the node's time, so another one would delay them all. */
+    if ((double)get_scan_age_ns(class, now_ns) > get_target_ns(repl, class))
+        return running < LIMIT_MIN;
+
+    /* Other requests may all be stuck on one partition. Another one, which probably concerns
      * another partition, then probes whether the class is really overloaded. */
-    if (now_ns > class->started_ns + PROBE_NS)
+    if (!class->is_scan && now_ns > class->started_ns + PROBE_NS)
         return running < 2 * class->limit;
 
     /* Waiting here is better than the refusal that repli_admit() would give a burst. */
@@ -253,6 +278,7 @@ static void start(struct repl *repl, struct repli_request_class *class, struct r
     o->running++;
     class->running++;
     class->started_ns = now_ns;
+    class->started_sum_ns += now_ns;
     ticket->permit = (struct repl_permit){.class = class, .started_ns = now_ns};
     hash_senders(ticket, &ticket->permit);
     for (size_t i = 0; i < BASE_COUNT(ticket->permit.senders); i++)
@@ -265,8 +291,9 @@ static void start(struct repl *repl, struct repli_request_class *class, struct r
 }
 
 /* Stuck requests can also use up the probes of may_start(). A class therefore reserves LIMIT_MIN
- * more probes for connections that have no part in its delay, and as many for such clients. Starts
- * one of those. The reserve is shared, so many connections with one request each gain no more. */
+ * more probes for connections that have no part in its delay, and as many for such clients. A class
+ * of scans reserves one for each. Starts one of those. The reserve is shared, so many connections
+ * with one request each gain no more. */
 static void start_bystander(struct repl *repl)
 {
     const uint64_t now_ns = read_clock(repl);
@@ -275,16 +302,18 @@ static void start_bystander(struct repl *repl)
     LIST_FOREACH (statement, &repl->overload->statements, statement_link) {
         struct repl_ticket *ticket = TAILQ_FIRST(&statement->tickets);
         const struct repli_request_class *class = get_class(ticket);
-        if (class->is_scan || now_ns <= class->started_ns + PROBE_NS)
+        if (now_ns <= class->started_ns + PROBE_NS)
             continue;
 
         hash_senders(ticket, &ticket->permit);
         const struct sender client = class->senders[0][ticket->permit.senders[0]],
                             connection = class->senders[1][ticket->permit.senders[1]];
-        const double reserve = !client.running && !client.was_slow           ? 2 * LIMIT_MIN
-                               : !connection.running && !connection.was_slow ? LIMIT_MIN
+        const double reserve = !client.running && !client.was_slow           ? 2
+                               : !connection.running && !connection.was_slow ? 1
                                                                              : 0;
-        if (reserve > 0 && (double)class->running < 2 * class->limit + reserve) {
+        const double running_max =
+            class->is_scan ? class->limit + reserve : 2 * class->limit + reserve * LIMIT_MIN;
+        if (reserve > 0 && (double)class->running < running_max) {
             start(repl, dequeue(repl->overload, ticket), ticket, now_ns);
             return;
         }
@@ -378,37 +407,30 @@ void repl_ticket_cancel(struct repl *repl, struct repl_ticket *ticket)
 
 /* The limit. */
 
-/* Returns the latency in nanoseconds at which the limit of the class neither grows nor shrinks. It
- * is TARGET_NS for a large limit, and about six times that for the smallest. A heavy class thus
- * yields first, and keeps the delay below the target of a light one, as in Google's Swift. The
- * round trips to distant members do not count as delay. */
-static double get_target_ns(const struct repl *repl, const struct repli_request_class *class)
-{
-    const double lightness = 2 * LIMIT_MIN / (2 * LIMIT_MIN + class->limit);
-    return (double)(repl->config.lease_scale * TARGET_NS) * (1 + 7 * lightness) +
-           3 * (double)repl->round_trip_ns;
-}
-
 /* Changes the limit by target / latency - 1, so that one round of requests multiplies it by target
- * / latency. For example, 100 requests that take twice the target leave a limit of 50. Returns
- * whether the request has missed the target. */
+ * / latency. For example, 100 requests that take twice the target leave a limit of 50. A scan
+ * counts as no faster than the age of those that are running, so that cheap scans do not raise the
+ * limit for costly ones. Returns whether the request itself has missed the target. */
 static bool adjust_limit(const struct repl *repl, struct repli_request_class *class,
-                         uint64_t latency_ns)
+                         uint64_t latency_ns, uint64_t now_ns)
 {
     const double running = count_running(repl->overload, class),
                  step_max = class->limit < LIMIT_SMALL ? 3 : 1;
     class->average_ns += latency_ns / 8 - class->average_ns / 8;
 
     /* Only a limit that is in use has been tested. A limit that is not may still grow while that
-     * many requests would meet the target even if they ran one after another. */
+     * many requests would meet the target even if they ran one after another, unless they are
+     * scans. */
     const double target_ns = get_target_ns(repl, class),
-                 step = fmin(target_ns / (double)(latency_ns + 1) - 1, step_max),
-                 tested = fmax(2 * running, target_ns / (double)(class->average_ns + 1));
+                 delay_ns = fmax((double)latency_ns, (double)get_scan_age_ns(class, now_ns)),
+                 step = fmin(target_ns / (delay_ns + 1) - 1, step_max),
+                 tested = fmax(2 * running,
+                               class->is_scan ? 0 : target_ns / (double)(class->average_ns + 1));
     if (step < 0)
         class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step, LIMIT_MIN);
     else if (class->limit < tested)
         class->limit += step;
-    return step < 0;
+    return (double)latency_ns > target_ns;
 }
 
 void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has_run)
@@ -419,8 +441,8 @@ void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has
 
     struct repli_overload *o = repl->overload;
     BASE_ASSERT(class->running > 0 && o->running > 0);
-    const bool is_slow =
-        has_run && adjust_limit(repl, class, read_clock(repl) - permit->started_ns);
+    const uint64_t now_ns = read_clock(repl);
+    const bool is_slow = has_run && adjust_limit(repl, class, now_ns - permit->started_ns, now_ns);
     if (has_run)
         class->average_share += (permit->share - class->average_share) / 8;
     for (size_t i = 0; i < BASE_COUNT(permit->senders); i++) {
@@ -431,6 +453,7 @@ void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has
     permit->class = NULL;
     o->running--;
     class->running--;
+    class->started_sum_ns -= permit->started_ns;
     release_class(o, class);
     if (!TAILQ_EMPTY(&o->root.children))
         wake_within(repl, 1);

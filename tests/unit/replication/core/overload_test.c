@@ -42,7 +42,10 @@ static void start(struct repl_ticket *ticket)
 
     job->state = RUNNING;
     server_free_ns = (server_free_ns > w.now_ns ? server_free_ns : w.now_ns) + job->work_ns;
-    cluster_post(&w, &job->end, NULL, server_free_ns - w.now_ns + job->delay_ns, end_job);
+
+    /* Scans take turns page by page, so one without work does not wait for the others. */
+    const uint64_t queued_ns = ticket->is_scan && !job->work_ns ? 0 : server_free_ns - w.now_ns;
+    cluster_post(&w, &job->end, NULL, queued_ns + job->delay_ns, end_job);
 }
 
 static void refuse(struct repl_ticket *ticket)
@@ -169,6 +172,42 @@ TEST(scans_of_many_tables_share_their_limits)
     cluster_run(&w, 6 * CLUSTER_S);
 
     ck_assert_uint_gt(count_jobs(first, 1, DONE, 5 * CLUSTER_S), 190);
+}
+
+/* The server takes 1.5 costly scans a second, and is offered seven or fourteen. A light client's
+ * scans of the same table use none of its time, and have preceded the overload. */
+TEST_LOOP(cheap_scans_neither_admit_costly_ones_nor_wait_for_them, 1, 3)
+{
+    is_scan = true;
+    for (unsigned step = 0; step < 5000; step++) {
+        if (step >= 1000 && step % (14 / (unsigned)_i) == 0)
+            submit(1, 1, 1, 667 * CLUSTER_MS, 0);
+        if (step % 50 == 0)
+            submit(1, 2, 0, 0, 10 * CLUSTER_MS);
+        cluster_run(&w, 10 * CLUSTER_MS);
+    }
+    cluster_run(&w, 6 * CLUSTER_S);
+
+    const size_t done = count_jobs(0, 1, DONE, 7 * CLUSTER_S);
+    ck_assert_uint_ge(done, 60);
+    ck_assert_uint_eq(done + count_jobs(0, 1, REFUSED, 4 * CLUSTER_S), job_count - 100);
+    ck_assert_uint_eq(count_jobs(0, 2, DONE, 250 * CLUSTER_MS), 100);
+}
+
+/* Many cheap scans at once raise the limit. Costly ones then arrive ten times a second. */
+TEST(late_scans_stop_their_class_before_any_has_ended)
+{
+    is_scan = true;
+    for (int i = 0; i < 300; i++)
+        submit(1, 1, 1, 0, 10 * CLUSTER_MS);
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_eq(count_jobs(0, 1, DONE, CLUSTER_S), 300);
+
+    for (int i = 0; i < 50; i++) {
+        submit(1, 1, 1, 0, 10 * CLUSTER_S);
+        cluster_run(&w, 100 * CLUSTER_MS);
+    }
+    ck_assert_uint_le(count_jobs(0, 1, RUNNING, UINT64_MAX), 8);
 }
 
 TEST(a_few_slow_scans_are_all_served)
