@@ -8,7 +8,7 @@
  *  2. Once a read is closed, the loop no longer accesses the caller's memory (command and table).
  *  3. If a read's last page is small, the loop copies it for the caller and closes the read. A
  *     point read thus needs only one round trip to the loop.
- *  4. A waiting caller checks for an interrupt every INTERRUPT_POLL_NS.
+ *  4. A waiting caller checks for an interrupt at the intervals of node_get_next_poll_ns().
  *  5. The reads of a group are started by one task, which is posted when the group ends or before
  *     the session waits for any read.
  *  6. A grouped read is "extra" if the session already has READS_AHEAD open reads. Its first page
@@ -29,13 +29,14 @@
 #include "node/cluster/cluster.h"
 #include "node/config/location.h"
 #include "node/core/core.h"
+#include "node/os/host.h"
 #include "node/session/outcome.h"
 #include "node/session/session.h"
 #include "node/session/sync.h"
 #include "node/session/write_checks.h"
 #include "replication/replication.h"
 
-#define INTERRUPT_POLL_NS 20000000L
+#define INTERRUPT_POLL_NS 20000000L /* while the node starts */
 #define PAGE_ROWS NODEI_FIRST_PAGE_ROWS
 #define BLOCK_PAGE_ROWS 32000 /* after a page that had much of its data in columnar blocks */
 #define NARROW_ROW_BYTES 48   /* the same applies after a page of a scan with smaller rows */
@@ -64,8 +65,8 @@ static void discard_signals(sem_t *done)
 static bool await_signal(sem_t *done, struct node_cluster *cluster,
                          const struct node_session *session)
 {
-    const bool polls = session && session->interrupted;
-    while (!net_loop_await(cluster->loop, done, polls ? INTERRUPT_POLL_NS : UINT64_MAX))
+    for (uint64_t poll_ns = session && session->interrupted ? node_get_next_poll_ns(0) : UINT64_MAX;
+         !net_loop_await(cluster->loop, done, poll_ns); poll_ns = node_get_next_poll_ns(poll_ns))
         if (nodei_interrupted(session))
             return sem_trywait(done) == 0;
     return true;

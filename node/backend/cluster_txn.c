@@ -16,6 +16,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/os/host.h"
 #include "replication/core/request_counts.h"
 #include "replication/replication.h"
 
@@ -257,8 +258,6 @@ void nodei_write_start(struct node_cluster *cluster, struct repl_write *write)
 
 /* Blocking transactions for sessions. */
 
-#define INTERRUPT_POLL_NS UINT64_C(20000000)
-
 struct transaction_call {
     struct nodei_loop_call loop;
     struct nodei_ticket ticket;
@@ -311,8 +310,9 @@ static void run_call(struct node_session *session, struct transaction_call *call
     sem_init(&call->loop.done, 0, 0);
     net_loop_post_awaited(cluster->loop, &call->loop.task);
 
-    while (!net_loop_await(cluster->loop, &call->loop.done,
-                           session->interrupted ? INTERRUPT_POLL_NS : UINT64_MAX))
+    for (uint64_t poll_ns = session->interrupted ? node_get_next_poll_ns(0) : UINT64_MAX;
+         !net_loop_await(cluster->loop, &call->loop.done, poll_ns);
+         poll_ns = node_get_next_poll_ns(poll_ns))
         if (!is_cancelled && nodei_interrupted(session))
             is_cancelled = node_run_on_loop(session->node, cancel_call, call, NULL) == BASE_OK;
     sem_destroy(&call->loop.done);

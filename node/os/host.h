@@ -134,6 +134,11 @@ BASE_MUST int node_owner_fs_remove_tree(const struct node_owner_fs *owner_fs, co
  * suspended. Setting the wall clock does not affect it. */
 int64_t node_get_uptime_us(void);
 
+/* Returns the nanoseconds for which a waiting thread sleeps until its next check for an interrupt,
+ * given its previous sleep, or 0 at first. The sleeps grow from 20 ms to 250 ms. At a fixed 20 ms,
+ * a thousand threads that wait for an overloaded cluster would spend a core on waking up. */
+uint64_t node_get_next_poll_ns(uint64_t previous_ns);
+
 /* Exponential backoff with jitter, for one request. Zero it before the first attempt. */
 struct node_backoff {
     uint64_t began_ns; /* monotonic time of the first call of node_back_off() */
@@ -141,8 +146,8 @@ struct node_backoff {
 };
 
 /* Sleeps before the next attempt and returns true. The time is random, and grows from about 10 ms
- * to about a second. Returns false instead if `period_ns` have passed since the first call, or as
- * soon as `is_interrupted(ctx)` holds. That function may be NULL. */
+ * to about a second. Returns false instead if `period_ns` have passed since the first call, or
+ * within 250 ms after `is_interrupted(ctx)` holds. That function may be NULL. */
 bool node_back_off(struct node_backoff *backoff, uint64_t period_ns, bool (*is_interrupted)(void *),
                    void *ctx);
 

@@ -8,6 +8,7 @@ c_tests += \
 	tests/unit/node/ipc/channel_test \
 	tests/unit/node/ipc/ipc_test \
 	tests/unit/node/open_test \
+	tests/unit/node/os/backoff_test \
 	tests/unit/node/os/dirlock_test \
 	tests/unit/node/os/executor_test \
 	tests/unit/node/os/posix_test \
