@@ -24,7 +24,7 @@ static void refuse(struct repl_ticket *inner)
     *ticket->outcome = (struct repl_outcome){0};
     ticket->outcome->rc = base_err_set(&ticket->outcome->err, BASE_E_OVERLOADED,
                                        "the cluster is overloaded, and the request was not "
-                                       "started; retry later, or raise PRAGMA busy_timeout");
+                                       "started; retry later");
     ticket->proceed(ticket, true);
 }
 

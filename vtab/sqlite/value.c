@@ -274,19 +274,31 @@ int vtabi_take_noted_code(void)
     return code;
 }
 
+/* Returns the message that SQL's user sees, to be freed with sqlite3_free, or NULL without memory.
+ * A node words a refusal for any client, so the remedy in SQL is added here. */
+static char *format_message(int code, const struct base_err *err)
+{
+    return sqlite3_mprintf("%s%s", base_err_message(err, code),
+                           code == BASE_E_OVERLOADED ? "; to wait longer, raise PRAGMA busy_timeout"
+                                                     : "");
+}
+
 int vtabi_report_status(sqlite3_vtab *vtab, int code, const struct base_err *err)
 {
     if (code == BASE_OK)
         return SQLITE_OK;
 
     sqlite3_free(vtab->zErrMsg);
-    vtab->zErrMsg = sqlite3_mprintf("%s", base_err_message(err, code));
+    vtab->zErrMsg = format_message(code, err);
     return vtabi_note_code(vtabi_sqlite_code(code));
 }
 
 void vtabi_fail_function(sqlite3_context *context, int code, const struct base_err *err)
 {
-    sqlite3_result_error(context, base_err_message(err, code), -1);
+    char *message = format_message(code, err);
+    sqlite3_result_error(context, message ? message : base_err_message(err, code), -1);
+    sqlite3_free(message);
+
     int sqlite_rc = vtabi_note_code(vtabi_sqlite_code(code));
     if (sqlite_rc != SQLITE_ERROR)
         sqlite3_result_error_code(context, sqlite_rc);
