@@ -131,8 +131,7 @@ static int prepare_insert_values(struct cqli_prepare *p, struct cqli_modify *m)
         values++;
     if (names != values)
         return invalid(p, "Unmatched column names/values");
-    if (names > p->table->column_count)
-        return invalid(p, "The column names contains duplicates");
+
     value = parsed->values;
     for (const struct cql_name_item *name = parsed->columns; name;
          name = name->next, value = value->next)

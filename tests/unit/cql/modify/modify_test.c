@@ -155,6 +155,9 @@ TEST(insert_refused)
         {"INSERT INTO t (k, c, zz) VALUES (1, 2, 3)", "Undefined column name zz in table lab.t"},
         {"INSERT INTO t (k, c, v) VALUES (1, 2)", "Unmatched column names/values"},
         {"INSERT INTO t (k, c, v, v) VALUES (1, 2, 3, 4)", "The column names contains duplicates"},
+        {"INSERT INTO t (k, c, nickname, v, v, v, v, v, v, v, v, v, v, v, v, v, v, v, v, v) VALUES "
+         "(1, 2, 3, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4, 4)",
+         "Undefined column name nickname in table lab.t"},
         {"INSERT INTO t (k, k, c) VALUES (1, 2, 3)", "The column names contains duplicates"},
         {"INSERT INTO t (k, c, v) VALUES (null, 2, 3)",
          "Invalid null value in condition for column k"},
