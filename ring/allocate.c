@@ -473,11 +473,36 @@ static int build_dc_ring(struct allocator *a, const struct ring_state *state, st
     return BASE_OK;
 }
 
-/* Allocates evenly spaced tokens for the first member of a data centre, shifting them down until
- * all are unused. */
+static size_t count_dcs(const struct ring_state *state)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < state->member_count; i++) {
+        size_t first = 0;
+        while (first <= i && !has_tokens_in_dc(&state->members[first], state->members[i].dc))
+            first++;
+        count += first == i;
+    }
+    return count;
+}
+
+/* Allocates nearly evenly spaced tokens for the first member of a data centre, shifting them down
+ * until all are unused.
+ *
+ * SimpleStrategy gives a data centre the gaps that precede its tokens in the whole ring. Later
+ * members subdivide the first one's ranges alike in every data centre, so a constant offset between
+ * two data centres would favour one of them at most sizes. The offset therefore sweeps from zero to
+ * a range's width and back. Multiples of the golden ratio give each data centre its own phase. */
 static void allocate_first_in_dc(const struct ring_state *state, size_t count, int64_t *tokens)
 {
+    const size_t dcs = count_dcs(state), phase = dcs * 618 % 1000;
     ring_allocate_evenly_spaced(count, tokens);
+    for (size_t i = 0; dcs && i < count; i++) {
+        const size_t at = (i + phase * count / 1000) % count,
+                     level = 2 * at < count ? 2 * at : 2 * (count - at) - 1;
+        const uint64_t offset = UINT64_MAX / count / count / 1000 * (level * 1000 + phase);
+        tokens[i] = (int64_t)((uint64_t)tokens[i] - offset);
+    }
+
     for (size_t i = 0; i < count;) {
         if (is_token_free(state, tokens[i])) {
             i++;

@@ -48,6 +48,13 @@ static int check_simple_strategy(struct cqli_analysis *a, struct cqli_map *map)
             "Unrecognized strategy option {%.*s} passed to SimpleStrategy for keyspace %.*s",
             BASE_SLICE_ARG(map->items[0].key), BASE_SLICE_ARG(a->statement->target.name));
     BASE_TRY(check_factor(a, factor));
+
+    if (a->context->centre_count > 1)
+        cqli_ddl_warn(a,
+                      "SimpleStrategy scatters the replicas of keyspace %.*s over all %zu data "
+                      "centres, so requests at LOCAL_ONE and LOCAL_QUORUM fail for some rows; use "
+                      "NetworkTopologyStrategy",
+                      BASE_SLICE_ARG(a->statement->target.name), a->context->centre_count);
     return cqli_map_put(a, map, "replication_factor", factor);
 }
 

@@ -189,17 +189,46 @@ TEST(first_of_a_data_centre)
     add(&state, 1, "dc1", "r1", tokens, 4);
     ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc2"), BASE_SLICE_LIT("r1"), 4, 3, tokens, &err),
           err);
+
+    /* A member's tokens are taken from the moment it joins. */
+    int64_t next[4];
+    add_joining(2, "dc1", tokens, 4);
+    ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc2"), BASE_SLICE_LIT("r1"), 4, 3, next, &err), err);
     for (size_t i = 0; i < 4; i++)
-        ck_assert_int_eq(tokens[i], even[i] - 1);
-    add(&state, 2, "dc2", "r1", tokens, 4);
-    ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc3"), BASE_SLICE_LIT("r1"), 2, 3, tokens, &err),
-          err);
-    ck_assert_int_eq(tokens[1], INT64_MAX - 2);
-    /* The new member's tokens are taken from the moment it joins. */
-    add_joining(3, "dc3", tokens, 2);
-    ck_ok(ring_allocate(state, BASE_SLICE_LIT("dc4"), BASE_SLICE_LIT("r1"), 1, 3, tokens, &err),
-          err);
-    ck_assert_int_eq(tokens[0], INT64_MAX - 3);
+        ck_assert_int_eq(next[i], tokens[i] - 1);
+}
+
+/* Each data centre gets at least three quarters of its fair share, at every size. */
+TEST(simple_strategy_spreads_over_data_centres)
+{
+    static const char *const dcs[] = {"dc1", "dc2", "dc3"}, *const factors[] = {"1", "3"};
+    for (size_t dc_count = 2; dc_count <= 3; dc_count++) {
+        teardown();
+        setup();
+        for (size_t n = 1; n <= 12; n++) {
+            for (size_t d = 0; d < dc_count; d++)
+                add_allocated(&state, 50 * d + n, dcs[d], "r1", RING_TOKENS_DEFAULT, 3);
+
+            for (size_t f = 0; f < BASE_COUNT(factors); f++) {
+                struct ring_placement *p;
+                double shares[3] = {0};
+                ck_ok(place(state,
+                            WORDS("class", "SimpleStrategy", "replication_factor", factors[f]),
+                            host(1), &p, &err),
+                      err);
+                for (size_t d = 0; d < dc_count; d++)
+                    for (size_t i = 1; i <= n; i++)
+                        shares[d] += ring_placement_get_ownership(p, host(50 * d + i));
+                ring_placement_release(p);
+
+                const double fair = (shares[0] + shares[1] + shares[2]) / (double)dc_count;
+                for (size_t d = 0; d < dc_count; d++)
+                    ck_assert_msg(shares[d] >= 0.75 * fair,
+                                  "%s of %zu has %.2f of its share with %zu members", dcs[d],
+                                  dc_count, shares[d] / fair, n);
+            }
+        }
+    }
 }
 
 /* A second data centre grows as evenly as the first, regardless of the first one's tokens. */
