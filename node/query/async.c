@@ -252,8 +252,8 @@ static int adopt_change(struct loop_change *c)
     return base_err_set(&c->admin->err, BASE_E_STALE, "another schema change came first");
 }
 
-/* Analyzes the statement against the current schema and submits the change. Returns false if the
- * analysis failed or there is nothing to change. */
+/* Analyzes the statement against the current schema and submits the change. If there is nothing
+ * to change, a client still waits for schema agreement. Returns false if nothing was submitted. */
 static bool submit_change(struct loop_change *c)
 {
     struct cql_admin *admin = c->admin;
@@ -277,8 +277,10 @@ static bool submit_change(struct loop_change *c)
         admin->rc = nodei_admin_analyze(node, admin, &context, &c->arena, &c->ddl, &admin->err);
     if (admin->rc == BASE_OK)
         admin->rc = nodei_guard_change(c->client, c->schema, &c->ddl, admin, &admin->err);
-    if (admin->rc != BASE_OK || c->ddl.nothing)
+    if (admin->rc != BASE_OK || (c->ddl.nothing && c->client->internal))
         return false;
+    if (c->ddl.nothing)
+        c->ddl.change = (struct model_change){.expected_epoch = c->schema->epoch};
 
     c->completed = false;
     c->in_call = true;
@@ -296,7 +298,7 @@ static bool handle_change_outcome(struct loop_change *c)
         return false;
     admin->outcome = nodei_loop_convert_outcome(c->client->node, outcome, true);
     admin->rc = nodei_copy_error(outcome, &admin->err);
-    if (admin->rc == BASE_OK)
+    if (admin->rc == BASE_OK && !c->ddl.nothing)
         admin->rc = nodei_admin_set_change_result(admin, &c->ddl.change, &admin->err);
     return true;
 }

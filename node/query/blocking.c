@@ -253,7 +253,8 @@ static int analyze_change(struct node_session *session, struct base_arena *arena
     BASE_TRY(rc);
     BASE_TRY(nodei_guard_change(call->client, schema, &a.ddl, admin, err));
     *nothing = a.ddl.nothing;
-    return a.ddl.nothing ? BASE_OK : nodei_admin_set_change_result(admin, change, err);
+    return a.ddl.nothing ? node_await_agreement(session->node, schema, err)
+                         : nodei_admin_set_change_result(admin, change, err);
 }
 
 /* A role statement that is handed to the loop's thread, where all of them run. */

@@ -21,6 +21,7 @@
 #include "node/query/administer.h"
 #include "node/query/keyspace.h"
 #include "node/query/owned_tables.h"
+#include "node/session/ddl.h"
 
 #define STATEMENT_SIZE_MAX (64u << 20)
 
@@ -289,7 +290,7 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     const struct node_definition *d = creation->definition;
     *nothing = creation->exists = model_schema_table(schema, d->keyspace, d->name) != NULL;
     if (*nothing)
-        return BASE_OK;
+        return node_await_agreement(session->node, schema, err);
     if (d->refusal)
         return base_err_set(err, BASE_E_INVALID, "%s", d->refusal);
 

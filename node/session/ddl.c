@@ -77,6 +77,12 @@ int node_run_ddl(struct node_session *session, node_ddl_fn *analyze, void *ctx,
     }
 }
 
+int node_await_agreement(struct node *node, const struct model_schema *schema, struct base_err *err)
+{
+    const struct model_change none = {.expected_epoch = schema->epoch};
+    return node->cluster && !node->foreign ? node->backend->change(node, &none, err) : BASE_OK;
+}
+
 int node_await_indexes(struct node_session *session, struct base_slice keyspace,
                        struct base_slice name, struct base_err *err)
 {

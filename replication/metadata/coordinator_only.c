@@ -93,6 +93,7 @@ struct repli_coordinator_only {
     /* storage for the location that is adopted from the contact if none is configured */
     uint8_t dc[RING_NAME_LEN_MAX], rack[RING_NAME_LEN_MAX];
     char text[600]; /* status text for repl_stage_text() */
+    struct repli_agreements agreements;
 };
 
 /* Sends the next request at once or, after failures, with exponential backoff. */
@@ -882,6 +883,11 @@ void repli_coordinator_only_change_start(struct repl *repl, struct repl_change *
     send_change(forwarded);
 }
 
+struct repli_agreements *repli_coordinator_only_get_agreements(struct repl *repl)
+{
+    return &repl->coordinator_only->agreements;
+}
+
 /* Lifecycle. */
 
 static int coordinator_only_open(struct repl *repl, struct base_err *err)
@@ -910,6 +916,7 @@ static void coordinator_only_close(struct repl *repl)
     struct repli_coordinator_only *node = repl->coordinator_only;
     if (!node)
         return;
+    repli_agreements_close(repl);
 
     while (!LIST_EMPTY(&node->changes)) {
         struct forwarded_change *forwarded = LIST_FIRST(&node->changes);

@@ -340,7 +340,11 @@ void repli_change_cancel(struct repl *repl, struct repl_change *change)
 void repl_change_start(struct repl *repl, struct repl_change *change)
 {
     repli_event_begin(repl);
-    if (repl->closing || repl->draining) {
+    if (!change->change->kind) {
+        outcome_set(change, BASE_OK, NULL);
+        if (repl->draining || !repli_agreement_begin(repl, change))
+            change->done(change);
+    } else if (repl->closing || repl->draining) {
         reject_change(change, BASE_E_CLOSED, "this node is shutting down");
     } else if (repli_is_coordinator_only(repl)) {
         repli_coordinator_only_change_start(repl, change);

@@ -344,6 +344,12 @@ struct repli_proposal_message_id { /* identifies a received META_PROPOSE, to det
  * replicas confirm it. The function returns false if no wait was started; the caller must then call
  * `done`. */
 struct repli_agreement;
+struct repli_agreements {
+    LIST_HEAD(, repli_agreement) waiting;
+    uint64_t confirmed_epoch; /* the latest that all members that were alive have confirmed */
+};
+/* Returns the agreements of a coordinator-only node. A member has them in `repl->metadata`. */
+struct repli_agreements *repli_coordinator_only_get_agreements(struct repl *repl);
 bool repli_agreement_begin(struct repl *repl, struct repl_change *change);
 /* Returns true, and sets the outcome to UNAVAILABLE, if the change is a client's TRUNCATE that must
  * not be proposed because a replica of the table is down. */
@@ -383,7 +389,7 @@ struct repli_metadata {
     struct repli_proposal_message_id
         proposed[REPLI_PROPOSED_MAX]; /* ring buffer of the latest requests */
     size_t proposed_next;
-    LIST_HEAD(, repli_agreement) agreements; /* committed changes that wait for schema agreement */
+    struct repli_agreements agreements;
     struct repli_quorum_recovery *quorum_recovery; /* in progress, or NULL */
     /* An epoch whose entry is known not to be a RECOVER, or 0. This node is no longer in doubt
      * about that entry (repli_quorum_recovery_in_doubt()). */

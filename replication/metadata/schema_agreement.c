@@ -6,6 +6,9 @@
  * it has reached that epoch (replication/core/rpc.c). Every member, including this one, also waits
  * for the schema leases that it granted before the change (docs/decisions/0054).
  *
+ * A statement that finds its work done, as with IF NOT EXISTS, waits in the same way, because the
+ * change that did the work may still be on its way. Its `model_change` has kind 0.
+ *
  * TRUNCATE has stricter rules, because a replica that has not applied it still returns the old rows
  * and acknowledges writes that it will discard (docs/decisions/0006-truncate-by-epoch.md). As in
  * Cassandra, it succeeds only if every replica has confirmed it.
@@ -32,13 +35,19 @@ struct probe {
 struct repli_agreement {
     struct repl *repl;
     struct repl_change *change; /* its outcome is already set */
-    uint64_t deadline_ns;
+    uint64_t epoch, deadline_ns;
     size_t pending; /* outstanding RPCs, plus one for the lease timer */
     struct repli_timer lease_timer;
     LIST_ENTRY(repli_agreement) link;
     size_t count;
     struct probe probes[];
 };
+
+static struct repli_agreements *get_agreements(struct repl *repl)
+{
+    return repl->metadata ? &repl->metadata->agreements
+                          : repli_coordinator_only_get_agreements(repl);
+}
 
 /* Returns true for a TRUNCATE that waits for schema agreement. */
 static bool is_truncate(const struct repl_change *change)
@@ -143,8 +152,15 @@ static void agreement_end(struct repli_agreement *agreement)
     struct repl *repl = agreement->repl;
     struct repl_change *change = agreement->change;
     LIST_REMOVE(agreement, link);
-    for (size_t i = 0; i < agreement->count; i++)
+
+    bool is_confirmed = agreement->epoch == repl_epoch(repl) && !repli_has_outdated_leases(repl);
+    for (size_t i = 0; i < agreement->count; i++) {
+        is_confirmed &= agreement->probes[i].has_applied;
         repli_call_cancel(repl, &agreement->probes[i].call);
+    }
+    if (is_confirmed)
+        get_agreements(repl)->confirmed_epoch = agreement->epoch;
+
     repli_timer_disarm(repl, &agreement->lease_timer);
     check_truncate(repl, change, agreement);
     free(agreement);
@@ -201,6 +217,9 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
         return false;
     }
 
+    if (!change->change->kind && get_agreements(repl)->confirmed_epoch == repl_epoch(repl))
+        return false;
+
     size_t count = 0;
     for (size_t i = 0; i < repl->ring->member_count; i++)
         count += needs_probe(repl, i);
@@ -223,13 +242,14 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
 
     agreement->repl = repl;
     agreement->change = change;
+    agreement->epoch = repl_epoch(repl);
     agreement->count = count;
     agreement->pending = count + has_leases;
     agreement->lease_timer.fired = poll_leases;
 
     if (has_leases)
         repli_timer_arm_after(repl, &agreement->lease_timer, LEASE_POLL_NS);
-    LIST_INSERT_HEAD(&repl->metadata->agreements, agreement, link);
+    LIST_INSERT_HEAD(&get_agreements(repl)->waiting, agreement, link);
     repl->client_requests++;
 
     for (size_t i = 0, n = 0; i < repl->ring->member_count; i++) {
@@ -246,6 +266,6 @@ bool repli_agreement_begin(struct repl *repl, struct repl_change *change)
 
 void repli_agreements_close(struct repl *repl)
 {
-    while (!LIST_EMPTY(&repl->metadata->agreements))
-        agreement_end(LIST_FIRST(&repl->metadata->agreements));
+    while (!LIST_EMPTY(&get_agreements(repl)->waiting))
+        agreement_end(LIST_FIRST(&get_agreements(repl)->waiting));
 }
