@@ -4,7 +4,7 @@
  * Rows expire by the tables' default_time_to_live.
  *
  * This node's progress in building a materialized view is a row of view_build_status, which is
- * written again at the next start.
+ * written again at the next start. Every node deletes all rows of a view that has been dropped.
  *
  * Each write runs in the background and is best effort. It is not retried if the tables do not
  * exist yet or no replica is alive. A node that serves no clients does not maintain them. */
@@ -256,4 +256,41 @@ void nodei_record_view_status(struct node_cluster *cluster, struct base_uuid vie
     if (node_async_start(&h->write, h->node, insert, values, BASE_COUNT(values), BASE_CL_ONE) ==
         CQL_DONE)
         finish_write(&h->write);
+}
+
+static void delete_view_status(struct node_cluster *cluster, const struct model_table *view)
+{
+    static const char text[] = "DELETE FROM system_distributed.view_build_status WHERE "
+                               "keyspace_name = ? AND view_name = ?";
+    const struct cql_value values[] = {text_of(view->keyspace), text_of(view->name)};
+    struct history *h = begin_write(cluster, "a dropped view in view_build_status");
+    if (h && node_async_start(&h->write, h->node, text, values, BASE_COUNT(values), BASE_CL_ONE) ==
+                 CQL_DONE)
+        finish_write(&h->write);
+}
+
+void nodei_forget_dropped_views(struct node_cluster *cluster)
+{
+    struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
+    struct model_schema *old = state->recorded_schema, *now = repl_schema(cluster->repl);
+    if (!state->creator || old == now)
+        return;
+
+    /* A node that is catching up could delete the rows of a later view of the same name. */
+    for (size_t i = 0; old && i < repl_ring(cluster->repl)->member_count; i++) {
+        struct repl_peer_info peer;
+        repl_peer_get(cluster->repl, i, &peer);
+        if (peer.epoch > now->epoch)
+            return;
+    }
+
+    state->recorded_schema = model_schema_acquire(now);
+    for (size_t k = 0; old && k < old->keyspace_count; k++)
+        for (size_t t = 0; t < old->keyspaces[k].table_count; t++) {
+            const struct model_table *view = old->keyspaces[k].tables[t];
+            const struct model_table *heir = model_schema_table(now, view->keyspace, view->name);
+            if (view->view && !(heir && heir->view))
+                delete_view_status(cluster, view);
+        }
+    model_schema_release(old);
 }

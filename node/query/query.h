@@ -33,6 +33,7 @@ struct nodei_system_keyspaces_state {
     struct nodei_system_keyspaces *creator; /* NULL unless this node maintains the keyspaces */
     size_t trace_writes_in_flight;          /* writes in flight to system_traces */
     size_t history_writes_in_flight;        /* writes in flight to system_distributed */
+    struct model_schema *recorded_schema;   /* the one that view_build_status reflects, or NULL */
 };
 struct nodei_system_keyspaces_state *
 nodei_system_keyspaces_get_state(const struct node_cluster *cluster);
@@ -57,6 +58,8 @@ void nodei_record_repair_history(struct node_cluster *cluster,
 /* Records in system_distributed, in the background, that this node has started or finished building
  * a materialized view (history.c). */
 void nodei_record_view_status(struct node_cluster *cluster, struct base_uuid view_id, bool built);
+/* Deletes the build status of the views that have been dropped since the previous call. */
+void nodei_forget_dropped_views(struct node_cluster *cluster);
 
 /* Exempts the query's executions on this node from the tombstone thresholds. */
 void nodei_query_ignore_tombstones(struct node_query *query);

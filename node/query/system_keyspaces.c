@@ -350,6 +350,7 @@ static void start_creator(struct node_cluster *cluster)
     k->wait_ns = SECOND;
 
     state->creator = k;
+    nodei_forget_dropped_views(cluster); /* notes the present views */
     net_loop_arm(cluster->loop, &k->timer,
                  repl_ring(cluster->repl)->member_count > 1 ? FIRST_WAIT_NS : 0);
 }
@@ -401,12 +402,26 @@ static bool is_done(struct node_cluster *cluster, bool late)
     return (!state->creator && !state->history_writes_in_flight) || late;
 }
 
+static void on_state_change(struct node_cluster *cluster)
+{
+    check_replication(cluster);
+    nodei_forget_dropped_views(cluster);
+}
+
+static void free_state(struct node_cluster *cluster)
+{
+    const struct nodei_system_keyspaces_state *state = nodei_system_keyspaces_get_state(cluster);
+    if (state)
+        model_schema_release(state->recorded_schema);
+}
+
 const struct node_service node_system_keyspaces_service = {
     .state_size = sizeof(struct nodei_system_keyspaces_state),
-    .on_state_change = check_replication,
+    .on_state_change = on_state_change,
     .on_member = start_creator,
     .repaired = nodei_record_repair_history,
     .view_built = nodei_record_view_status,
     .stop = stop_creator,
     .is_done = is_done,
+    .free = free_state,
 };
