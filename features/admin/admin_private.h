@@ -55,7 +55,7 @@ struct admini_snapshot {
     struct repl_shed *shed;        /* its recent refusals for overload */
     size_t shed_count;
     bool hints_enabled, hints_paused;
-    struct repl_stats stats;
+    struct repl_stats stats, client_stats; /* the second is the part that clients have reported */
     struct net_internode_stats internode;
     struct repl_streaming_stats streaming;
     struct repl_stream streams[64]; /* any further streams are omitted */
@@ -135,6 +135,11 @@ struct admini_loss {
     "moved, run `ringlet repair -full` on every node before any other step)"
 /* Returns true if `host_id` is one of the `count` ids in `hosts`. */
 bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id);
+/* Appends a line, which begins with a newline, for each keyspace whose replication factor follows
+ * the size of the cluster and falls without the `lost` members. system_auth counts only if the node
+ * requires authentication. call->cluster must have a ring. */
+void admini_put_lowered_factors(struct admini_call *call, const struct base_uuid *lost,
+                                size_t lost_count, struct base_buf *text);
 /* Returns what `keyspace` loses if the members in `lost` never return. The result is all zeros for
  * LocalStrategy, and if the placement cannot be computed. */
 struct admini_loss admini_estimate_loss(const struct admini_snapshot *cluster,

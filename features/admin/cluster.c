@@ -18,6 +18,7 @@
 #include "model/type/key.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
+#include "replication/metadata/client_reports.h"
 #include "replication/replication.h"
 #include "ring/ring.h"
 
@@ -107,6 +108,7 @@ static void copy_cluster_state(void *ctx, struct repl *repl)
     snapshot->hints_paused = repl_hints_paused(repl);
 
     snapshot->stats = *repl_get_stats(repl);
+    snapshot->client_stats = *repl_get_client_stats(repl);
     net_internode_get_stats(node_internode(snapshot_task->node), &snapshot->internode);
     repl_streaming_get(repl, &snapshot->streaming);
     snprintf(snapshot->local_dc, sizeof snapshot->local_dc, "%.*s", BASE_SLICE_ARG(repl_dc(repl)));

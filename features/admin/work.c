@@ -264,14 +264,24 @@ static void put_histogram(struct admini_call *call, const char *name,
     base_json_close_object(&call->json);
 }
 
-int admini_proxyhistograms(struct admini_call *call)
+static void put_latencies(struct admini_call *call, const struct repl_stats *s)
 {
-    const struct repl_stats *s = &call->cluster.stats;
-    BASE_TRY(admini_read_cluster(call));
     put_histogram(call, "read", &s->read_latency);
     put_histogram(call, "write", &s->write_latency);
     put_histogram(call, "range", &s->range_latency);
     put_histogram(call, "cas_write", &s->conditional_latency);
+}
+
+int admini_proxyhistograms(struct admini_call *call)
+{
+    const struct repl_stats *s = &call->cluster.stats;
+    BASE_TRY(admini_read_cluster(call));
+    put_latencies(call, s);
+
+    base_json_open_object(&call->json, "sql_clients");
+    put_latencies(call, &call->cluster.client_stats);
+    base_json_close_object(&call->json);
+
     base_json_open_object(&call->json, "errors");
     admini_put_u64(call, "timeouts", s->read_timeouts + s->write_timeouts);
     admini_put_u64(call, "unavailables", s->read_unavailables + s->write_unavailables);

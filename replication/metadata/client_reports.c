@@ -51,6 +51,7 @@ struct repli_client_reports {
 
     /* The receiver's state, an array of struct repl_client whose expired entries are reused. */
     struct base_buf clients;
+    struct repl_stats received; /* the sum of all reports */
 };
 
 static void *get_stat(struct repl_stats *stats, size_t offset)
@@ -228,6 +229,11 @@ const struct repl_client *repl_next_client(const struct repl *repl, size_t *posi
     return NULL;
 }
 
+const struct repl_stats *repl_get_client_stats(const struct repl *repl)
+{
+    return &repl->client_reports->received;
+}
+
 /* Updates or adds the client's entry. A client beyond CLIENTS_MAX is not listed. */
 static void record_client(struct repl *repl, struct repl_client client)
 {
@@ -275,13 +281,13 @@ static uint64_t count_requests(const struct repl_stats *stats)
 
 static void handle_report(struct repl *repl, struct repl_inbound *request)
 {
-    struct base_reader in = base_reader(request->message.body);
+    struct base_reader in = base_reader(request->message.body), numbers;
     struct repl_stats total = repl->stats;
     struct base_slice process, release, line;
     uint8_t is_last, reply[sizeof(uint64_t)];
 
     if (!base_get_u8(&in, &is_last) || !base_get_bytes(&in, &process) ||
-        !base_get_bytes(&in, &release) || !add_stats(&in, &total)) {
+        !base_get_bytes(&in, &release) || (numbers = in, !add_stats(&in, &total))) {
         repli_refuse(repl, request, BASE_E_CORRUPT, "malformed client report");
         return;
     }
@@ -294,6 +300,7 @@ static void handle_report(struct repl *repl, struct repl_inbound *request)
     snprintf(client.release, sizeof client.release, "%.*s", BASE_SLICE_ARG(release));
     record_client(repl, client);
     repl->stats = total;
+    (void)add_stats(&numbers, &repl->client_reports->received);
 
     while (repl->ports.log_statement && base_get_bytes(&in, &line))
         repl->ports.log_statement(repl->ports.ctx, client.process, line);

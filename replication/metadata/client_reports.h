@@ -22,6 +22,8 @@ struct repl_client {
 /* Returns the next connected client, or NULL at the end. *position must be 0 for the first call.
  * The result is valid until the next event. */
 const struct repl_client *repl_next_client(const struct repl *repl, size_t *position);
+/* Returns the part of this member's statistics that clients have reported. */
+const struct repl_stats *repl_get_client_stats(const struct repl *repl);
 
 /* Copies a line of the slow-query log into the next report, which is sent at once unless one is
  * in flight. The line is dropped if 64 KiB of lines are already waiting. */

@@ -21,6 +21,7 @@
 #include "features/admin/admin.h"
 #include "net/api_client.h"
 #include "node/cluster/service.h"
+#include "replication/metadata/client_reports.h"
 #include "replication/replication.h"
 #include "server/http/history.h"
 #include "server/http/http.h"
@@ -439,7 +440,8 @@ static void sample_history(struct net_timer *timer)
     struct serveri_api *api = BASE_CONTAINER(timer, struct serveri_api, history_timer);
     const struct repl *repl = api->forwards.cluster->repl;
     if (repl)
-        serveri_history_add(&api->history, repl_get_stats(repl), net_loop_now(api->loop));
+        serveri_history_add(&api->history, repl_get_stats(repl), repl_get_client_stats(repl),
+                            net_loop_now(api->loop));
     net_loop_arm(api->loop, timer, SERVERI_HISTORY_INTERVAL_S * UINT64_C(1000000000));
 }
 

@@ -12,6 +12,7 @@
 #include "features/admin/admin.h"
 #include "model/schema/schema.h"
 #include "node/cluster/service.h"
+#include "replication/metadata/client_reports.h"
 #include "replication/replication.h"
 #include "server/dashboard/dashboard.h"
 #include "server/http/history.h"
@@ -108,8 +109,9 @@ static void respond_with_history(struct serveri_call *call)
 {
     const struct node_cluster *cluster = call->node->cluster;
     const struct repl_stats *stats = cluster->repl ? repl_get_stats(cluster->repl) : NULL;
-    const int rc =
-        serveri_history_write(call->history, stats, net_loop_now(cluster->loop), &call->response);
+    const int rc = serveri_history_write(call->history, stats,
+                                         stats ? repl_get_client_stats(cluster->repl) : NULL,
+                                         net_loop_now(cluster->loop), &call->response);
     if (rc == BASE_OK) {
         net_http_respond(call->request, 200, "application/json", base_buf_view(&call->response));
     } else {

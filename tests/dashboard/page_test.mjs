@@ -245,6 +245,30 @@ const tests = {
         assert.ok(y + height <= 900, `the list ends at ${y + height}`);
     },
 
+    async 'the rows of a table count once, however many replicas it has'() {
+        const page = await newPage();
+        const { readings } = (await api('tablestats?args=lab.readings')).lab.tables;
+        const t = { ...readings, number_of_rows_estimate: 321 };
+        await page.route(/tablestats/, route => route.fulfill({ json: { lab: { tables: { t } } } }));
+        await page.goto(`${url}/#/tables/lab.t`);
+        await sees(page, /^321$/);
+    },
+
+    async 'the requests of SQL clients count for the cluster, but for no node'() {
+        const page = await newPage();
+        const none = { buckets: [] };
+        let count = 0;
+        await page.route(/proxyhistograms/, route => {
+            const kinds = { read: { buckets: [[100, (count += 500)]] }, write: none, range: none, cas_write: none };
+            return route.fulfill({ json: { ...kinds, sql_clients: kinds, errors: {} } });
+        });
+        await page.goto(url);
+        await sees(page, /SQL clients .* reads [1-9]/);
+        const row = page.getByRole('table', { name: 'nodes' }).getByRole('row', { name: member(1) });
+        assert.doesNotMatch(await row.innerText(), /[1-9][\d.,]* ?k?\/s/);
+        assert.match(await row.innerText(), /0\/s/);
+    },
+
     async 'table sizes include all members and unflushed data, or say what is missing'() {
         const page = await newPage();
         const { readings } = (await api('tablestats?args=lab.readings')).lab.tables;

@@ -99,7 +99,14 @@ function stateOf(node) {
 
 const address = node => nodeLink(node, cluster.nodes.indexOf(node));
 
-const requestsOf = node => cluster.requests.get(node.address);
+const requestsOf = node => cluster.requests.get(node.address)?.own;
+
+function describeSqlClients() {
+    const sum = kind => [...cluster.requests.values()].reduce((n, one) => n + one[kind] - one.own[kind], 0);
+    if (sum('reads') + sum('writes') === 0) return '';
+    const rates = `reads ${rate(sum('reads'))}, writes ${rate(sum('writes'))}`;
+    return `SQL clients send these directly to the replicas, so they count for no node: ${rates}.`;
+}
 
 function clock(node) {
     const off = node.clock_offset_seconds;
@@ -177,6 +184,7 @@ export function open(view) {
     });
     const live = liveCharts('the cluster');
     const unrecorded = el('p.hint');
+    const sqlClients = el('p.hint');
     let drawn = '';
     const pick = wanted =>
         members.element
@@ -203,6 +211,7 @@ export function open(view) {
             ringCard.append(drawRing(cluster, pick));
         }
         setText(unrecorded, describeUnrecorded());
+        setText(sqlClients, describeSqlClients());
         members.update(cluster.nodes);
         if (cluster.history.time.length) live.update(cluster.history);
     }
@@ -212,7 +221,7 @@ export function open(view) {
         sums.element,
         el('div.columns.ring-and-charts', ringCard, live.elements),
         unrecorded,
-        card('Nodes', members.element),
+        card('Nodes', members.element, sqlClients),
     );
     update();
     return { update, close: live.close };

@@ -20,6 +20,10 @@ export function merge(histograms) {
     return all;
 }
 
+/* Returns the requests of `all` that are not in `part`. */
+export const without = (all, part) =>
+    new Map([...all].map(([bound, n]) => [bound, n - (part.get(bound) || 0)]).filter(([, n]) => n > 0));
+
 export const total = histogram => [...histogram.values()].reduce((sum, n) => sum + n, 0);
 
 /* The last bucket has no upper bound, so this minimum is used for it. */

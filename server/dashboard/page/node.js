@@ -209,7 +209,7 @@ export function open(view, address) {
     const update = () => {
         const history = cluster.histories.get(address);
         if (history?.time.length) live.update(history);
-        latencies.replaceChildren(...latencyRows(cluster.requests.get(address)));
+        latencies.replaceChildren(...latencyRows(cluster.requests.get(address)?.own));
     };
     update();
     return {

@@ -1,5 +1,5 @@
 /* Table statistics of the cluster or of one member: sizes, reads and writes, and causes of slowness. */
-import { post, run } from './api.js';
+import { get, post, run } from './api.js';
 import { card, el, facts, setText } from './dom.js';
 import { bytes, count, percent, plural, rate, some } from './format.js';
 import { grid } from './grid.js';
@@ -58,6 +58,14 @@ const SUMMED = [
     'writes',
 ];
 
+/* These count each row once, however many of the members store it. */
+const PER_COPY = [
+    'memtable_row_count',
+    'number_of_partitions_estimate',
+    'number_of_rows_estimate',
+    'tombstone_count',
+];
+
 /* Combines the members' rows for one table. */
 function combine(parts) {
     const sum = value => parts.reduce((n, t) => n + value(t), 0);
@@ -84,14 +92,19 @@ function combine(parts) {
 }
 
 /* Returns one row for each table in the members' reports. The two tables of a keyspace's pages become
- * one row, which stands for all of its ordinary tables. `isPartial` means that a report is missing. */
-function combineAll(reports, isPartial) {
+ * one row, which stands for all of its ordinary tables. `isPartial` means that a report is missing.
+ * countCopies(keyspace) returns how many of the members store a row of the keyspace, on average. */
+function combineAll(reports, isPartial, countCopies) {
     const groups = new Map();
     for (const t of reports.flatMap(report => [...report.rows.values()])) {
         const name = holdsPages(t) ? `${t.keyspace} (ordinary tables)` : t.name;
         groups.set(name, [...(groups.get(name) ?? []), t]);
     }
-    return [...groups].map(([name, parts]) => ({ ...combine(parts), name, isPartial }));
+    return [...groups].map(([name, parts]) => {
+        const t = { ...combine(parts), name, isPartial };
+        for (const key of PER_COPY) t[key] &&= Math.round(t[key] / Math.max(1, countCopies(t.keyspace)));
+        return t;
+    });
 }
 
 /* Some statistics come from SSTables alone. Before the first flush they are unknown, not zero. */
@@ -267,6 +280,7 @@ export function open(view, chosen) {
     });
     let rows = [],
         last = new Map(); /* address → the member's latest report */
+    const shares = new Map(); /* keyspace → the result of `status` for it */
     const ordinary = new Map(); /* keyspace → the rows of its ordinary tables */
 
     function show() {
@@ -312,10 +326,19 @@ export function open(view, chosen) {
         return { now, rows: new Map(found.map(t => [t.name, t])) };
     }
 
+    /* Loads the members' shares of each keyspace that has none for the current ring. */
+    async function loadShares(reports) {
+        const all = [...reports.values()].flatMap(report => [...report.rows.values()]);
+        for (const keyspace of new Set(all.map(t => t.keyspace)))
+            if (shares.get(keyspace)?.epoch !== cluster.epoch)
+                shares.set(keyspace, await get('status', [keyspace]).catch(() => null));
+    }
+
     async function refresh() {
         const from = node.value();
         const nodes = cluster.nodes.filter(one => from === ALL || from === one.address);
         const reports = await askMembers(nodes, 'tablestats', toReport);
+        await loadShares(reports);
         if (from !== node.value()) return; /* another member has been selected meanwhile */
         const missing = nodes
             .filter(one => !reports.has(one.address))
@@ -324,7 +347,12 @@ export function open(view, chosen) {
         setText(problem, missing.length ? `There are no statistics from ${some(missing)}. ${effect}` : '');
         if (reports.size === 0) return;
         last = reports;
-        rows = combineAll([...reports.values()], missing.length > 0);
+        const countCopies = keyspace =>
+            (shares.get(keyspace)?.nodes ?? []).reduce(
+                (sum, one) => sum + (reports.has(one.address) ? one.owns : 0),
+                0,
+            );
+        rows = combineAll([...reports.values()], missing.length > 0, countCopies);
         show();
         await listOrdinary();
         show();
@@ -340,7 +368,8 @@ export function open(view, chosen) {
             problem,
             table.element,
             unread,
-            el('p.hint', 'Size includes unflushed data in memory. Sizes and counts add up every replica.'),
+            el('p.hint', 'Sizes include unflushed data. Sizes, reads and writes add up every replica.'),
+            el('p.hint', 'Partitions, rows and tombstones count once, however many replicas they have.'),
             el('p.hint', 'The largest partition and tombstones are known only for flushed data.'),
         ),
     );

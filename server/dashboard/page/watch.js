@@ -3,7 +3,7 @@
  * and the last known state is kept. */
 import { get } from './api.js';
 import { combine, intervals, points } from './history.js';
-import { between, merge, percentile, total } from './latencies.js';
+import { between, merge, percentile, total, without } from './latencies.js';
 
 const INTERVAL_MS = 2000;
 const BACKUP_INTERVAL_MS = 30000;
@@ -25,7 +25,8 @@ export const cluster = {
     ring: [],
     repairWaitsFor: [],
     warnings: [],
-    /* address → that member's latest {reads, writes, errors, p50, p99 …} */
+    /* address → that member's latest {reads, writes, errors, p50, p99 …}. SQL clients over http://
+     * coordinate their own requests and only report them to a member, so `own` leaves them out. */
     requests: new Map(),
     /* The combined history of all responding members, and each member's history by address. */
     history: newHistory(),
@@ -164,13 +165,16 @@ async function pollRequests(address) {
         before = samples.get(address);
     samples.set(address, { response, now });
     if (!before) return;
-    const kinds = Object.fromEntries(
-        KINDS.map(name => [name, between(before.response[name].buckets, response[name].buckets)]),
-    );
+    const byKind = make => Object.fromEntries(KINDS.map(name => [name, make(name)]));
+    const since = (old, all) => byKind(name => between(old?.[name].buckets ?? [], all?.[name].buckets ?? []));
+    const kinds = since(before.response, response),
+        reported = since(before.response.sql_clients, response.sql_clients),
+        seconds = (now - before.now) / 1000;
     const errors = Math.max(0, errorsOf(response) - errorsOf(before.response));
-    const latest = summary((now - before.now) / 1000, kinds, errors);
-    cluster.requests.set(address, latest);
-    remember(historyOf(address), { time: Date.now() / 1000, ...latest });
+    const ownKinds = byKind(name => without(kinds[name], reported[name]));
+    const own = summary(seconds, ownKinds, 0);
+    cluster.requests.set(address, { ...summary(seconds, kinds, errors), own });
+    remember(historyOf(address), { time: Date.now() / 1000, ...own });
 }
 
 async function pollAllRequests() {
@@ -197,8 +201,11 @@ function prepend(history, recorded) {
 /* Fills in the time before the page became visible. */
 async function loadHistories() {
     const now = () => Date.now() / 1000;
-    const recorded = await askMembers(cluster.nodes, 'history', response => intervals(response, now()));
-    for (const [address, list] of recorded) prepend(historyOf(address), points([list]));
+    const recorded = await askMembers(cluster.nodes, 'history', (response, address) => {
+        const own = response.map(interval => ({ ...interval, ...interval.own }));
+        prepend(historyOf(address), points([intervals(own, now())]));
+        return intervals(response, now());
+    });
     prepend(cluster.history, points([...recorded.values()]));
     const isComplete = address => recorded.get(address)?.[0]?.start < cluster.history.time[0] + LATE_START_S;
     cluster.unrecorded = {

@@ -22,9 +22,9 @@ TEST(the_newest_intervals_are_reported_in_order)
         const struct base_mono_ns now = {second * 1000000000};
         base_histogram_add_many(&stats.read_latency, 1, second);
         base_histogram_add(&stats.conditional_latency, 1);
-        serveri_history_add(&history, &stats, now);
+        serveri_history_add(&history, &stats, &(struct repl_stats){0}, now);
         base_buf_reset(&json);
-        ck_assert_int_eq(serveri_history_write(&history, NULL, now, &json), BASE_OK);
+        ck_assert_int_eq(serveri_history_write(&history, NULL, NULL, now, &json), BASE_OK);
 
         struct base_json_walk walk;
         bool more;
@@ -47,10 +47,12 @@ TEST(requests_since_the_newest_sample_are_reported)
     struct repl_stats stats = {0};
     struct base_buf json;
     base_buf_init(&json, 1 << 20);
-    serveri_history_add(&history, &stats, (struct base_mono_ns){1000000000});
+    serveri_history_add(&history, &stats, &(struct repl_stats){0},
+                        (struct base_mono_ns){1000000000});
     base_histogram_add_many(&stats.write_latency, 1, 7);
-    ck_assert_int_eq(
-        serveri_history_write(&history, &stats, (struct base_mono_ns){1300000000}, &json), BASE_OK);
+    ck_assert_int_eq(serveri_history_write(&history, &stats, &(struct repl_stats){0},
+                                           (struct base_mono_ns){1300000000}, &json),
+                     BASE_OK);
 
     struct base_json_walk walk;
     bool more;
