@@ -293,6 +293,8 @@ static int run_command(struct cli_options *options, int argc, char **argv)
     else if (extract_global_options(options, command, &argc, argv, &request) != CLI_OK)
         return CLI_USAGE;
 
+    if (command->run == cli_version && options->has_host_argument)
+        (void)cli_find_nodetool_command("version", command);
     if (request == 'V')
         return cli_version(options, command, 0, NULL);
     if (request == 'H') {

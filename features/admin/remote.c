@@ -195,10 +195,10 @@ int admin_execute(struct node_session *session, const char **words, size_t word_
     if (command.changes_state)
         BASE_TRY(node_prepare_write(session, err));
 
-    /* Any node can describe the ring. So can a client over http://, without a request. */
+    /* Any member can describe the ring. A client cannot, because it takes no part in gossip. */
     const bool is_local = entry->flags & NEEDS_STORE, is_for_all = host && !strcmp(host, "all"),
                describes_ring = entry->about.group == NODE_GROUP_RING && !is_local;
-    if (!host && (!node->coordinator_only || (describes_ring && !node_is_foreign(node))))
+    if (!host && !node->coordinator_only)
         return admin_run(node, session, name, args, word_count - 1, json, err);
     if (!node->coordinator_only)
         return base_err_set(err, BASE_E_INVALID, "--host needs a connection to a cluster's URL");

@@ -249,15 +249,15 @@ static int fill_rejects(struct vtabi_link *link, struct base_buf *rows, struct b
 /* The JSON keys from which each table's columns are read, in column order. */
 static const char *const status_columns[] = {"datacenter", "rack",       "address", "status",
                                              "state",      "load_bytes", "tokens",  "owns",
-                                             "host_id",    "epoch",      "self"};
+                                             "host_id",    "epoch",      "self",    "degraded"};
 static const char *const ring_columns[] = {"token", "address", "datacenter"};
 static const char *const peer_columns[] = {"address",    "datacenter",   "rack",       "host_id",
                                            "alive",      "status",       "generation", "heartbeat",
                                            "phi",        "down_seconds", "epoch",      "load_bytes",
                                            "latency_ms", "hint_count",   "hints_bytes"};
 
-/* Appends a JSON scalar as a cell. Integers become INTEGER, other numbers REAL, and true and false
- * 1 and 0. */
+/* Appends a JSON value as a cell. Integers become INTEGER, other numbers REAL, and true and false
+ * 1 and 0. An array remains JSON text. */
 static int put_json(struct base_buf *rows, struct base_slice value)
 {
     struct base_json_reader reader;
@@ -283,7 +283,7 @@ static int put_json(struct base_buf *rows, struct base_slice value)
         put_text(rows, base_buf_view(&text));
         base_buf_fini(&text);
     } else {
-        base_buf_add_u8(rows, MODEL_SQL_NULL);
+        put_text_or_null(rows, value.data[0] == '[' ? value : (struct base_slice){0});
     }
     return base_buf_end(rows);
 }
@@ -375,11 +375,11 @@ static const struct listing listings[] = {
     {{"ringlet_push_rejects", "keyspace_name TEXT, table_name TEXT, key TEXT, reason TEXT", 4,
       COMMON_MEMBERS},
      .fill = fill_rejects},
-    /** `ringlet_status`: Lists the members, with nodetool's Status, State and Owns. A standalone
-     * node lists only itself. */
+    /** `ringlet_status`: Lists the members, with nodetool's Status, State and Owns. `degraded` is
+     * NULL, or a JSON array of states, causes and remedies. A standalone node lists only itself. */
     {{"ringlet_status",
       "datacenter TEXT, rack TEXT, address TEXT, status TEXT, state TEXT, load_bytes INTEGER, "
-      "tokens INTEGER, owns REAL, host_id TEXT, epoch INTEGER, self INTEGER",
+      "tokens INTEGER, owns REAL, host_id TEXT, epoch INTEGER, self INTEGER, degraded TEXT",
       BASE_COUNT(status_columns), COMMON_MEMBERS},
      .command = "status",
      .array = "nodes",
