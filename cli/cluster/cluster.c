@@ -27,7 +27,7 @@ struct job {
     const struct cli_command *command;
     const char *dir, *dcs; /* The values of --dir and --dc. */
     unsigned count, rf;    /* the values of -n and --rf; 0 if not given */
-    bool json, any_port;
+    bool json, any_port, force;
     char **names;                            /* the NODE arguments */
     char settings[CLI_CLUSTER_SETTINGS_MAX]; /* lines for ringlet.yaml, from --set */
     int name_count;
@@ -503,7 +503,8 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
 {
     struct cli_cluster *cluster = job->cluster;
     if (state == CLI_NODE_RUNNING) {
-        BASE_TRY(cli_cluster_run_nodetool(cluster, node, "decommission", NULL, job->err));
+        BASE_TRY(cli_cluster_run_nodetool(cluster, node, "decommission",
+                                          job->force ? "--force" : NULL, job->err));
         if (!cli_cluster_wait_state(cluster, node, CLI_NODE_STOPPED, 30000))
             return base_err_set(job->err, BASE_E_TIMEOUT, "%s left the cluster but did not exit",
                                 node->name);
@@ -526,9 +527,12 @@ static int remove_from_ring(const struct job *job, const struct cli_cluster_node
                                 node->name);
         if (!ring_status[0])
             return BASE_OK;
-        if (ring_status[0] == 'D' || waited_ms > DOWN_TIMEOUT_MS)
-            return cli_cluster_run_nodetool(cluster, reporter, "removenode", node->address,
-                                            job->err);
+        if (ring_status[0] == 'D' || waited_ms > DOWN_TIMEOUT_MS) {
+            char arguments[sizeof node->address + sizeof ",--force"];
+            snprintf(arguments, sizeof arguments, "%s%s", node->address,
+                     job->force ? ",--force" : "");
+            return cli_cluster_run_nodetool(cluster, reporter, "removenode", arguments, job->err);
+        }
 
         usleep(POLL_MS * 1000);
     }
@@ -686,10 +690,15 @@ static int parse_setting(struct job *job, const char *text)
 static int parse_arguments(struct job *job, int argc, char **argv)
 {
     static const struct option long_options[] = {
-        {"dir", required_argument, NULL, 'd'},   {"dc", required_argument, NULL, 'c'},
-        {"rf", required_argument, NULL, 'r'},    {"json", no_argument, NULL, 'j'},
-        {"nodes", required_argument, NULL, 'n'}, {"any-port", no_argument, NULL, 'a'},
-        {"set", required_argument, NULL, 's'},   {NULL, 0, NULL, 0},
+        {"dir", required_argument, NULL, 'd'},
+        {"dc", required_argument, NULL, 'c'},
+        {"rf", required_argument, NULL, 'r'},
+        {"json", no_argument, NULL, 'j'},
+        {"nodes", required_argument, NULL, 'n'},
+        {"any-port", no_argument, NULL, 'a'},
+        {"set", required_argument, NULL, 's'},
+        {"force", no_argument, NULL, 'f'},
+        {NULL, 0, NULL, 0},
     };
 
     int option, rc = CLI_OK;
@@ -704,6 +713,9 @@ static int parse_arguments(struct job *job, int argc, char **argv)
             break;
         case 'j':
             job->json = true;
+            break;
+        case 'f':
+            job->force = true;
             break;
         case 'a':
             job->any_port = true;
@@ -744,6 +756,8 @@ static int check_arguments(const struct job *job, const struct subcommand *sub)
                          "-n, --rf, --any-port and --set are only valid with create and run");
     if (!sub->creates_cluster && sub->run != run_add && job->dcs)
         return cli_usage(job->command, "--dc is only valid with create, run and add");
+    if (sub->run != run_remove && job->force)
+        return cli_usage(job->command, "--force is only valid with remove");
     return CLI_OK;
 }
 

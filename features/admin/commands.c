@@ -51,9 +51,10 @@ const struct admini_command admini_commands[] = {
           "Removes a member from the cluster even if it is still running, or if too few replicas "
           "would remain. Like removenode, it first reports what is lost. Prefer "
           "decommission for a live member and removenode for a dead one.\n" ADDRESS_HELP,
-      .flags = NODE_COMMAND_FLAGS(
-          {"-f, --force", "Proceed even if rows or writes at a quorum would be lost"},
-          {"--dry-run", "Show what would be lost, and change nothing"}),
+      .flags =
+          NODE_COMMAND_FLAGS({"-f, --force", "Proceed even if a replication factor would fall, or "
+                                             "if rows or writes at a quorum would be lost"},
+                             {"--dry-run", "Show what would be lost, and change nothing"}),
       .examples = "ringlet assassinate 127.0.0.3"},
      FOR_SUPERUSER | CHANGES_STATE | IRREVERSIBLE,
      1,
@@ -195,9 +196,8 @@ const struct admini_command admini_commands[] = {
           "Removes the node at --host from the cluster. The command blocks until the other "
           "members have received its rows, and the node then exits. To remove a node that is "
           "down, use removenode.",
-      .flags = NODE_COMMAND_FLAGS(
-          {"-f, --force",
-           "Proceed even if a keyspace would have fewer replicas than its replication factor"}),
+      .flags =
+          NODE_COMMAND_FLAGS({"-f, --force", "Proceed even if a keyspace would lose a replica"}),
       .examples = "ringlet --host 127.0.0.3 decommission"},
      FOR_SUPERUSER | CHANGES_STATE | NEEDS_STORE | LONG_RUNNING | IRREVERSIBLE,
      0,
@@ -724,11 +724,10 @@ const struct admini_command admini_commands[] = {
           "the rows from the remaining replicas; netstats shows their progress. If the removed "
           "member returns, it is notified of its removal. `removenode status` shows the members "
           "that have yet to stream those rows.\n" ADDRESS_HELP,
-      .flags = NODE_COMMAND_FLAGS(
-          {"-f, --force",
-           "Proceed even if a keyspace would have fewer replicas than its replication "
-           "factor, or if rows or writes at a quorum would be lost"},
-          {"--dry-run", "Show what would be lost, and change nothing"}),
+      .flags =
+          NODE_COMMAND_FLAGS({"-f, --force", "Proceed even if a keyspace would lose a replica, "
+                                             "or if rows or writes at a quorum would be lost"},
+                             {"--dry-run", "Show what would be lost, and change nothing"}),
       .examples = "ringlet removenode 127.0.0.3\n"
                   "ringlet removenode status"},
      FOR_SUPERUSER | CHANGES_STATE | READ_ONLY_WITH_STATUS | IRREVERSIBLE,

@@ -52,39 +52,88 @@ static bool is_loss_tolerated(const struct model_keyspace *keyspace)
            (keyspace->grows && base_slice_equal(keyspace->name, BASE_SLICE_LIT("system_auth")));
 }
 
-/* Returns BASE_E_INVALID if removing `leaving` would leave a keyspace with fewer members than its
- * replication factor. A keyspace whose replication follows the size of the cluster (`grows`) needs
- * only one. */
-static int check_enough_replicas(struct admini_call *call, const struct ring_member *leaving)
+/* Returns the number of members that can still hold the keyspace's replicas for `dc` without the
+ * `lost` ones. */
+static unsigned count_remaining(const struct ring_state *ring,
+                                const struct model_keyspace *keyspace, struct base_slice dc,
+                                const struct base_uuid *lost, size_t lost_count)
 {
+    const bool is_simple = base_slice_equal(model_options_get(&keyspace->replication, "class"),
+                                            BASE_SLICE_LIT("SimpleStrategy"));
+    unsigned count = 0;
+    for (const struct ring_member *m = ring->members; m < ring->members + ring->member_count; m++)
+        count += m->token_count && !admini_hosts_contain(lost, lost_count, m->host_id) &&
+                 (is_simple || base_slice_equal(m->dc, dc));
+    return count;
+}
+
+void admini_put_lowered_factors(struct admini_call *call, const struct base_uuid *lost,
+                                size_t lost_count, struct base_buf *text)
+{
+    const struct ring_state *ring = call->cluster.ring;
     for (size_t k = 0; k < call->schema->keyspace_count; k++) {
         const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
-        if (is_loss_tolerated(keyspace))
+        if (!keyspace->grows || (is_loss_tolerated(keyspace) && !node_auth_is_required(call->node)))
             continue;
 
-        bool simple = base_slice_equal(model_options_get(&keyspace->replication, "class"),
-                                       BASE_SLICE_LIT("SimpleStrategy"));
-        unsigned remaining = 0, rf = get_replication_factor(&call->cluster, keyspace, leaving->dc);
-        for (size_t i = 0; i < call->cluster.ring->member_count; i++) {
-            const struct ring_member *m = &call->cluster.ring->members[i];
-            remaining +=
-                m != leaving && m->token_count && (simple || base_slice_equal(m->dc, leaving->dc));
-        }
+        for (size_t i = 0; i < lost_count; i++) {
+            const int member = ring_member_find(ring, lost[i]);
+            if (member < 0 || ring->members[member].state == RING_MEMBER_JOINING)
+                continue;
 
-        if (remaining < rf && !(keyspace->grows && remaining > 0))
+            const struct base_slice dc = ring->members[member].dc;
+            const unsigned rf = get_replication_factor(&call->cluster, keyspace, dc),
+                           remaining = count_remaining(ring, keyspace, dc, lost, lost_count);
+            if (remaining < rf) {
+                base_buf_addf(text, "\nthe replication factor of keyspace %.*s falls from %u to %u",
+                              BASE_SLICE_ARG(keyspace->name), rf, remaining);
+                break;
+            }
+        }
+    }
+}
+
+/* What the removal of a member may do to the keyspaces without an error. */
+enum consent { KEEP_REPLICAS, KEEP_FACTORS, ACCEPT_ALL };
+
+/* Returns BASE_E_INVALID if removing the member would lower a replication factor that follows the
+ * size of the cluster, or leave a keyspace with fewer members than its fixed factor. */
+static int check_enough_replicas(struct admini_call *call, struct base_uuid host_id,
+                                 enum consent consent)
+{
+    const int member = ring_member_find(call->cluster.ring, host_id);
+    if (member < 0 || consent == ACCEPT_ALL)
+        return BASE_OK;
+
+    const struct base_slice dc = call->cluster.ring->members[member].dc;
+    for (size_t k = 0; consent == KEEP_REPLICAS && k < call->schema->keyspace_count; k++) {
+        const struct model_keyspace *keyspace = &call->schema->keyspaces[k];
+        const unsigned rf = get_replication_factor(&call->cluster, keyspace, dc),
+                       remaining = count_remaining(call->cluster.ring, keyspace, dc, &host_id, 1);
+        if (remaining < rf && !is_loss_tolerated(keyspace) && !keyspace->grows)
             return base_err_set(
                 call->err, BASE_E_INVALID,
                 "keyspace %.*s requires %u replicas, but only %u members would remain to hold "
                 "them; add a node, run ALTER KEYSPACE, or use --force",
                 BASE_SLICE_ARG(keyspace->name), rf, remaining);
     }
-    return BASE_OK;
+
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &call->arena, 1 << 20);
+    admini_put_lowered_factors(call, &host_id, 1, &text);
+    BASE_TRY(base_err_explain(call->err, base_buf_end(&text), "count the replicas"));
+    return text.len ? base_err_set(call->err, BASE_E_INVALID,
+                                   "too few members would remain; add a node first, or use --force "
+                                   "to accept that:%.*s",
+                                   BASE_SLICE_ARG(base_buf_view(&text)))
+                    : BASE_OK;
 }
 
 /* Proposes a topology change at the current epoch. Retries if another change is committed first,
- * for at most TRIES_MAX attempts. Replaces call->cluster. */
+ * for at most TRIES_MAX attempts. Each attempt checks the replicas again, because the other change
+ * may have removed a member. Replaces call->cluster. */
 static int propose_topology_change(struct admini_call *call, enum ring_change_kind kind,
-                                   struct base_uuid host_id)
+                                   struct base_uuid host_id, enum consent consent)
 {
     const struct ring_change what = {.kind = kind, .host_id = host_id};
     struct base_buf bytes;
@@ -93,6 +142,7 @@ static int propose_topology_change(struct admini_call *call, enum ring_change_ki
         return base_err_no_memory(call->err, "membership change");
     for (int tries = 0; tries < TRIES_MAX; tries++) {
         BASE_TRY(admini_read_ring(call));
+        BASE_TRY(check_enough_replicas(call, host_id, consent));
         struct model_change change = {.kind = MODEL_CHANGE_TOPOLOGY,
                                       .expected_epoch = call->cluster.epoch,
                                       .topology = base_buf_view(&bytes)};
@@ -179,12 +229,17 @@ int admini_decommission(struct admini_call *call)
     int member = ring_member_find(call->cluster.ring, self);
     if (member < 0)
         return base_err_set(call->err, BASE_E_INVALID, "this node is not a member of the cluster");
-    if (call->cluster.ring->members[member].state != RING_MEMBER_LEAVING) {
-        if (!force)
-            BASE_TRY(check_enough_replicas(call, &call->cluster.ring->members[member]));
-        BASE_TRY(propose_topology_change(call, RING_CHANGE_LEAVE, self));
-    }
-    admini_put_str(call, "result", "this node has left the cluster and is shutting down");
+
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &call->arena, 1 << 20);
+    base_buf_add_str(&text, "this node has left the cluster and is shutting down");
+    admini_put_lowered_factors(call, &self, 1, &text);
+    BASE_TRY(base_err_explain(call->err, base_buf_end(&text), "count the replicas"));
+    admini_put_slice(call, "result", base_buf_view(&text));
+
+    if (call->cluster.ring->members[member].state != RING_MEMBER_LEAVING)
+        BASE_TRY(propose_topology_change(call, RING_CHANGE_LEAVE, self,
+                                         force ? ACCEPT_ALL : KEEP_REPLICAS));
     return wait_until_removed(call, self);
 }
 
@@ -242,11 +297,11 @@ int admini_exclude_from_repair(struct admini_call *call, const char *name, bool 
 
     struct base_buf loss;
     BASE_TRY(check_loss(call, m, name, false, force, &loss));
-    return propose_topology_change(call, RING_CHANGE_EXCLUDE, m->host_id);
+    return propose_topology_change(call, RING_CHANGE_EXCLUDE, m->host_id, ACCEPT_ALL);
 }
 
 /* Removes the member that the arguments name. `is_assassinate` selects assassinate, which skips the
- * checks for liveness and remaining replicas. */
+ * checks for liveness and for fixed replication factors. */
 static int remove_member(struct admini_call *call, bool is_assassinate)
 {
     const char *name = NULL;
@@ -270,8 +325,6 @@ static int remove_member(struct admini_call *call, bool is_assassinate)
 
     struct base_buf loss, text;
     BASE_TRY(check_loss(call, m, name, true, force || is_dry_run, &loss));
-    if (!is_assassinate && !force && !is_dry_run)
-        BASE_TRY(check_enough_replicas(call, &call->cluster.ring->members[member]));
 
     base_buf_init_in_arena(&text, &call->arena, 2 << 20);
     if (is_dry_run)
@@ -282,12 +335,16 @@ static int remove_member(struct admini_call *call, bool is_assassinate)
                       "ranges (see netstats)%s",
                       loss.len ? ". This data is lost:" : "");
     base_buf_add_slice(&text, base_buf_view(&loss));
+    admini_put_lowered_factors(call, &m->host_id, 1, &text);
     BASE_TRY(base_err_explain(call->err, base_buf_end(&text), "remove a member"));
     admini_put_slice(call, "result", base_buf_view(&text));
 
     if (is_dry_run)
         return BASE_OK;
-    return propose_topology_change(call, RING_CHANGE_REMOVE, m->host_id);
+    return propose_topology_change(call, RING_CHANGE_REMOVE, m->host_id,
+                                   force            ? ACCEPT_ALL
+                                   : is_assassinate ? KEEP_FACTORS
+                                                    : KEEP_REPLICAS);
 }
 
 /* Returns true if the member with this ring index has yet to stream a range that is short of

@@ -42,7 +42,7 @@ static void put_keyspace_loss(struct admini_call *call, const struct model_keysp
 
 /* Writes the result. call->cluster is the membership before the recovery. "done" is false after a
  * dry run. */
-static void put_result(struct admini_call *call, const struct repl_quorum_recovery *quorum_recovery)
+static int put_result(struct admini_call *call, const struct repl_quorum_recovery *quorum_recovery)
 {
     admini_put_bool(call, "done", !quorum_recovery->dry);
     admini_put_u64(call, "epoch", call->cluster.epoch);
@@ -67,6 +67,12 @@ static void put_result(struct admini_call *call, const struct repl_quorum_recove
     for (size_t i = 0; i < call->schema->keyspace_count; i++)
         put_keyspace_loss(call, &call->schema->keyspaces[i], quorum_recovery);
     base_json_close_array(&call->json);
+
+    struct base_buf text;
+    base_buf_init_in_arena(&text, &call->arena, 1 << 20);
+    admini_put_lowered_factors(call, quorum_recovery->lost, quorum_recovery->lost_count, &text);
+    admini_put_slice(call, "lowered_factors", base_buf_view(&text));
+    return base_err_explain(call->err, base_buf_end(&text), "count the replicas");
 }
 
 /* The command. */
@@ -136,11 +142,11 @@ int admini_recover(struct admini_call *call)
     node_latch_fini(&r.done);
     BASE_TRY(start_rc);
 
-    const int rc = r.quorum_recovery.outcome.rc;
+    int rc = r.quorum_recovery.outcome.rc;
     if (rc != BASE_OK)
         base_err_set(call->err, rc, "%s", r.quorum_recovery.outcome.err.text);
     else
-        put_result(call, &r.quorum_recovery);
+        rc = put_result(call, &r.quorum_recovery);
     free(r.quorum_recovery.lost);
     return rc == BASE_OK && !r.quorum_recovery.dry ? mark_databases(call) : rc;
 }
@@ -190,6 +196,8 @@ void admini_show_recover(struct admini_renderer *l, struct base_slice json)
         admini_put(l, "%s\n", admini_is_true(k.value, "needs_repair") ? ADMINI_REPAIR_ADVICE : "");
     }
 
+    if (base_json_member(json, "lowered_factors").len > 2)
+        admini_put_members(l, json, "Too few members remain, so:{lowered_factors}\n");
     if (done)
         admini_put(l, "Run `ringlet status`, whose warnings name the next steps.\n");
 }
