@@ -62,7 +62,8 @@ static const struct help {
     {"database_leader_changes_total", "times that this node has become the leader of a database"},
     {"database_leases_recalled_total", "read leases that this node has recalled as a leader"},
     {"database_turn_seconds",
-     "by keyspace: how long the present writer has held the database's turn"},
+     "by keyspace: how long the present writer has held the database's turn; a first "
+     "commit counts only while others wait"},
     {"database_writers_waiting",
      "by keyspace: writers that wait for the database's turn; take the maximum over the nodes"},
     {"datacenter_lag_seconds", "by data centre: age of the oldest hint or batch that waits for it"},

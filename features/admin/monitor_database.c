@@ -126,8 +126,12 @@ static void sample_head(struct admini_monitor *m, const struct model_table *tabl
     }
 
     const bool is_held = db->writer_count && m->next.number < db->active_until;
-    k->turn_s = is_held ? (double)(m->next.number - db->turn_began_at) : 0;
     k->waiter_count = is_held ? (double)(db->writer_count - 1) + head->waiter_count : 0;
+
+    /* The first commit may load a whole file, as in `ringlet db move`. Its turn counts only if it
+     * delays another writer. */
+    const bool counts = is_held && (db->sequence > 0 || k->waiter_count > 0);
+    k->turn_s = counts ? (double)(m->next.number - db->turn_began_at) : 0;
     k->collection_overdue_s =
         db->collection_due_s ? fmax(0, (double)(node_now_s(m->node) - db->collection_due_s)) : 0;
 }
