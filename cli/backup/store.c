@@ -3,6 +3,8 @@
 #include <sys/stat.h>
 
 #include "cli/backup/backup_private.h"
+#include "net/api_client.h"
+#include "node/query/keyspace.h"
 #include "vtab/pages/link.h"
 
 #define LOCK_RETRY_NS UINT64_C(500000000)
@@ -70,6 +72,30 @@ int cli_backup_lock_for_reading(struct cli_backup_job *job, struct base_err *err
     return rc;
 }
 
+/* Replaces the refusal of a link in `err` with one that names a URL that backups accept. The link's
+ * own has a keyspace, and may be that of the CQL port. */
+static int refuse_link(const char *name, struct base_err *err)
+{
+    struct vtab_link_file link;
+    struct vtab_link_options split;
+    struct node_location at;
+    char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1], origin[NET_API_ORIGIN_SIZE];
+    if (vtab_link_read(name, &link, NULL) != BASE_OK)
+        return base_err_code(err);
+    vtab_link_split(&link, &split);
+    BASE_TRY(node_location_parse_with_keyspace(base_slice_str(split.url), &at, keyspace, err));
+
+    const bool is_native = at.protocol == NODE_PROTOCOL_NATIVE;
+    net_api_format_origin(at.tls, at.endpoints[0].host, is_native ? 7000 : at.endpoints[0].port,
+                          origin);
+    return base_err_set(
+        err, BASE_E_INVALID, "%s is a link to %s; name its cluster instead, as %s%s", name,
+        split.url, origin,
+        is_native ? " if that is its storage_port, because backups do not work over "
+                    "cassandra://; for Apache Cassandra, use `ringlet copy`"
+                  : "");
+}
+
 int cli_store_parse(const char *name, struct cli_store *out, struct base_err *err)
 {
     struct stat st;
@@ -84,7 +110,8 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
         return BASE_OK;
     }
 
-    BASE_TRY(vtab_link_refuse(name, err));
+    if (vtab_link_refuse(name, err) != BASE_OK)
+        return refuse_link(name, err);
     out->is_database = cli_is_database_file(name);
     if (!out->is_database && stat(name, &st) == 0 && !S_ISDIR(st.st_mode))
         return base_err_set(err, BASE_E_INVALID,

@@ -83,9 +83,10 @@ int model_sql_check_strictly(const struct model_type *type, const struct model_s
     if (function && model_sql_get_number(in, &(double){0}))
         return base_err_set(err, BASE_E_INVALID,
                             "a number is not a time, because SQLite would sort it before every "
-                            "time: bind ISO 8601 text, write %s(n, 'unixepoch') for seconds, or "
-                            "keep numbers in an INTEGER column",
-                            function);
+                            "time: bind ISO 8601 text, write %s(n, 'unixepoch') for seconds or "
+                            "%s(n / 1000, 'unixepoch') for milliseconds, or keep numbers in an "
+                            "INTEGER column",
+                            function, function);
 
     if ((type->kind == MODEL_TYPE_DECIMAL || type->kind == MODEL_TYPE_VARINT) &&
         in->kind == MODEL_SQL_REAL && fabs(in->real) >= 1e15)
