@@ -347,20 +347,27 @@ static int open_store(struct check *c, const struct cli_options *options, const 
 int cli_check(const struct cli_options *options, const struct cli_command *command, int argc,
               char **argv)
 {
-    static const struct option flags[] = {{"keyspace", required_argument, NULL, 'k'}, {0}};
+    static const struct option flags[] = {{"keyspace", required_argument, NULL, 'k'},
+                                          {"from-secret", required_argument, NULL, 'f'},
+                                          {0}};
+    struct cli_options source = *options;
     char *keyspace = NULL;
 
     argc++; /* getopt_long() skips the first word */
     argv--;
     optind = 0;
-    for (int flag; (flag = getopt_long(argc, argv, "k:", flags, NULL)) != -1; keyspace = optarg)
-        if (flag != 'k')
+    for (int flag; (flag = getopt_long(argc, argv, "k:", flags, NULL)) != -1;)
+        if (flag == 'k')
+            keyspace = optarg;
+        else if (flag == 'f')
+            source.secret_file = optarg;
+        else
             return cli_reject_option(command, argv);
     if (optind == argc)
         return cli_usage(command, "missing file argument");
     if (node_is_url(base_slice_str(argv[optind])))
         return optind + 1 == argc && !options->json
-                   ? cli_check_source(options, argv[optind], keyspace)
+                   ? cli_check_source(&source, argv[optind], keyspace)
                    : cli_usage(command, "a URL cannot be combined with files or --json");
 
     struct check c = {.json = options->json, .path = "--keyspace"};

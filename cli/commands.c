@@ -159,7 +159,9 @@ static const struct {
       .description =
           "Removes nodes from the ring and deletes their files. A running node hands its rows "
           "over (decommission). A stopped node is removed by another node (removenode). " NODE_HELP,
-      .flags = directory_flags,
+      .flags = NODE_COMMAND_FLAGS(
+          DIR_FLAG, JSON_FLAG,
+          {"--force", "Proceed even if a keyspace would lose a replica or data"}),
       .examples = "ringlet cluster remove node4"},
      cli_dispatch_cluster},
     {{.name = "cluster kill",
@@ -223,8 +225,7 @@ static const struct {
       .group = NODE_GROUP_START,
       .summary = "Show the program's version",
       .description =
-          "Prints the version of this program. To see the version of a running node, use "
-          "`ringlet --json info`.",
+          "Prints the version of this program. With --host, it prints that of a running node.",
       .examples = "ringlet version"},
      cli_version},
     {{.name = "shell",
@@ -339,7 +340,7 @@ static const struct {
           {"--schema-only", "Create the keyspaces, types and tables, but copy no rows"},
           {"--no-check", "Skip the comparison after a plain copy"},
           {"--skip NAME", "Leave out this KEYSPACE or KEYSPACE.TABLE; may be repeated"},
-          {"--skip-unknown-ttls", "Copy data without a TTL where FROM does not report it"},
+          {"--accept-ttl-loss", "Let data never expire where FROM does not report its TTL"},
           {"--roles", "Also copy roles, with their password hashes and grants"},
           {"--partitioned-only", "Skip the ordinary tables of a keyspace instead of refusing it"},
           {"--from-secret FILE", "Read the password or cluster secret for FROM from FILE"},
@@ -819,6 +820,7 @@ static const struct {
           "out.",
       .flags = NODE_COMMAND_FLAGS(
           {"-k, --keyspace NAME", "Create and use this keyspace before the first file"},
+          {"--from-secret FILE", "Read the password or cluster secret for the URL from FILE"},
           {"--json", "Print one JSON object per line"}),
       .examples = "ringlet check schema.cql\n"
                   "ringlet check --keyspace shop 001.cql 002.cql"},

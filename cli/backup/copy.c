@@ -273,7 +273,8 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         {"no-check", no_argument, NULL, 'n'},
         {"partitioned-only", no_argument, NULL, 'p'},
         {"skip", required_argument, NULL, 's'},
-        {"skip-unknown-ttls", no_argument, NULL, 'u'},
+        {"accept-ttl-loss", no_argument, NULL, 'u'},
+        {"skip-unknown-ttls", no_argument, NULL, 'u'}, /* its name in release 0.8.0 */
         {"roles", no_argument, NULL, 'R'},
         {NULL, 0, NULL, 0},
     };
@@ -334,7 +335,7 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
             job->skipped.items = request->skipped;
             break;
         case 'u':
-            job->skips_unknown_ttls = true;
+            job->accepts_ttl_loss = true;
             break;
         case 'R':
             job->copies_roles = true;

@@ -97,7 +97,7 @@ struct backup_copy_job {
     struct backup_copy_side from, to;
     struct backup_copy_names names;
     struct backup_copy_names skipped; /* --skip; here an empty list matches nothing */
-    bool skips_unknown_ttls;          /* --skip-unknown-ttls */
+    bool accepts_ttl_loss;            /* --accept-ttl-loss */
     bool copies_roles;                /* --roles */
     /* If not NULL, this replaces the schema of a source that is a standalone store. Its tables keep
      * their IDs and columns, but may have another keyspace and other options. */

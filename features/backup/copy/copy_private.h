@@ -161,7 +161,7 @@ BASE_MUST int backupi_row_copy_delete(struct backupi_row_copy *copy, struct base
 bool backupi_row_hides_expiry(struct base_slice row);
 #define BACKUPI_UNKNOWN_TTL                                                                        \
     "the source does not report the TTL of a row that has only a key or, before Cassandra 5.0, "   \
-    "of collection elements; to copy such data without a TTL, use --skip-unknown-ttls"
+    "of collection elements; to copy such data without a TTL, use --accept-ttl-loss"
 /* Sets *sum to a checksum of the row's key and values. Write times are ignored, so rows with equal
  * values have equal checksums on both sides. An empty `ckey` denotes the static row. */
 BASE_MUST int backupi_row_checksum(const struct model_table *table, struct base_slice pkey,

@@ -183,7 +183,7 @@ static void review_table(struct review *r, const struct model_schema *schema,
         v.reason = v.has_rows ? why.text : NULL;
     }
 
-    if (hides_expiry && !job->skips_unknown_ttls && !v.reason) {
+    if (hides_expiry && !job->accepts_ttl_loss && !v.reason) {
         v.has_rows = true;
         v.reason = BACKUPI_UNKNOWN_TTL;
     }

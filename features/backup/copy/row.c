@@ -349,7 +349,7 @@ int backupi_row_copy_put(struct backupi_row_copy *copy, struct base_slice pkey,
                   &rows.target_times))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
 
-    if (!overwrite->table->job->skips_unknown_ttls && backupi_row_hides_expiry(encoded))
+    if (!overwrite->table->job->accepts_ttl_loss && backupi_row_hides_expiry(encoded))
         return base_err_set(err, BASE_E_INVALID, BACKUPI_UNKNOWN_TTL);
 
     const int64_t target_us = get_latest_time(&rows.target, &rows.target_times);

@@ -273,7 +273,7 @@ for statements, trigger, errors, is_cassandra, left in (
 
 # A server that does not report the times of collection elements is still copied, with a warning.
 refusing = Refusing([], is_cassandra_4=True)
-copy = subprocess.run([f'{build}/ringlet', 'copy', '--skip-unknown-ttls', f'cassandra://127.0.0.1:{refusing.port}?extensions=0&protocol=4&timeout=60000', f'{tmp}/copied', 'k.t'],
+copy = subprocess.run([f'{build}/ringlet', 'copy', '--accept-ttl-loss', f'cassandra://127.0.0.1:{refusing.port}?extensions=0&protocol=4&timeout=60000', f'{tmp}/copied', 'k.t'],
                       capture_output=True, text=True, env={**os.environ, 'XDG_STATE_HOME': tmp})
 assert copy.returncode == 0 and 'in 2 rows collection elements and UDT fields were copied without a TTL' in copy.stderr, copy
 refusing.stop()
