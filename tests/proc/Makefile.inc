@@ -152,6 +152,7 @@ extended_script_tests += \
 	tests/proc/concurrency_test \
 	tests/proc/large_row_test \
 	tests/proc/live_migration_test \
+	tests/proc/operations_test \
 	tests/proc/memory_test \
 	tests/proc/overload_test \
 	tests/proc/production_test \
