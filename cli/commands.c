@@ -341,6 +341,7 @@ static const struct {
           {"--no-check", "Skip the comparison after a plain copy"},
           {"--skip NAME", "Leave out this KEYSPACE or KEYSPACE.TABLE; may be repeated"},
           {"--accept-ttl-loss", "Let data never expire where FROM does not report its TTL"},
+          {"--skip-unknown-ttls", "The old name of --accept-ttl-loss"},
           {"--roles", "Also copy roles, with their password hashes and grants"},
           {"--partitioned-only", "Skip the ordinary tables of a keyspace instead of refusing it"},
           {"--from-secret FILE", "Read the password or cluster secret for FROM from FILE"},

@@ -274,7 +274,7 @@ static int parse_arguments(struct backup_copy_job *job, const struct cli_command
         {"partitioned-only", no_argument, NULL, 'p'},
         {"skip", required_argument, NULL, 's'},
         {"accept-ttl-loss", no_argument, NULL, 'u'},
-        {"skip-unknown-ttls", no_argument, NULL, 'u'}, /* its name in release 0.8.0 */
+        {"skip-unknown-ttls", no_argument, NULL, 'u'},
         {"roles", no_argument, NULL, 'R'},
         {NULL, 0, NULL, 0},
     };
