@@ -15,8 +15,10 @@
 #include "base/consistency.h"
 #include "cli/backup/copy.h"
 #include "cli/core/command.h"
+#include "cli/core/database.h"
 #include "cli/core/wait.h"
 #include "features/admin/admin.h"
+#include "model/schema/database.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
@@ -215,6 +217,37 @@ static void print_follow_result(const struct backup_copy_job *job,
             pass->number, (unsigned long long)(pass->changed + pass->deleted) + kept);
 }
 
+/* Names the ordinary tables that the copy has left behind, in the database file beside a data
+ * directory or in the keyspaces that it has copied as a whole. */
+static void print_omissions(const struct backup_copy_job *job)
+{
+    char file[PATH_MAX];
+    const size_t len = realpath(job->from.name, file) ? strlen(file) : 0,
+                 suffix = strlen("-ringlet");
+    if (len > suffix && strcmp(file + len - suffix, "-ringlet") == 0) {
+        file[len - suffix] = '\0';
+        if (access(file, F_OK) == 0 && cli_may_have_ordinary_tables(file))
+            print_notice(
+                "Any ordinary tables, views and triggers of %s were not copied. `ringlet db "
+                "move` takes a whole database to a cluster.\n",
+                file);
+    }
+
+    struct model_schema *schema = node_schema(job->from.node);
+    for (size_t k = 0; job->skips_databases && k < schema->keyspace_count; k++) {
+        const struct base_slice keyspace = schema->keyspaces[k].name;
+        bool is_copied = !job->names.count;
+        for (size_t i = 0; i < job->names.count; i++)
+            is_copied |= base_slice_equal(base_slice_str(job->names.items[i]), keyspace);
+        if (is_copied && model_schema_table(schema, keyspace, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
+            print_notice(
+                "The ordinary tables of keyspace %.*s were not copied. Copy them with VACUUM "
+                "INTO or SQLite's backup API.\n",
+                BASE_SLICE_ARG(keyspace));
+    }
+    model_schema_release(schema);
+}
+
 /* The command. */
 
 /* Opens both sides and copies. A dry run does not create the target. */
@@ -239,6 +272,8 @@ static int run(struct backup_copy_job *job, struct base_err *err)
         rc = base_err_set(err, BASE_E_INVALID, "the source and the target are the same");
     if (rc == BASE_OK)
         rc = backup_copy_run(job, err);
+    if (rc == BASE_OK)
+        print_omissions(job);
     if (rc == BASE_OK && !job->is_dry_run) /* The user may remove the source next. */
         rc = node_sync_cluster(job->to.session, err);
     if (rc == BASE_OK && !job->is_dry_run && node_is_foreign(job->to.node))
