@@ -76,6 +76,8 @@ libvtab_la_SOURCES = \
 	vtab/read/request.c \
 	vtab/read/row.c \
 	vtab/read/scan.c \
+	vtab/schema/aliases.c \
+	vtab/schema/aliases.h \
 	vtab/schema/alter.c \
 	vtab/schema/alter.h \
 	vtab/schema/binding.c \

@@ -19,6 +19,7 @@ SQLITE_EXTENSION_INIT1
 #include "vtab/module.h"
 #include "vtab/pages/dispatch.h"
 #include "vtab/pages/link.h"
+#include "vtab/schema/aliases.h"
 #include "vtab/sqlite/collation.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/time.h"
@@ -175,6 +176,12 @@ void vtab_imply_keyspace(sqlite3 *db, const char *keyspace)
 struct vtab_row_counts *vtab_get_row_counts(sqlite3 *db)
 {
     return &vtabi_host_find(db)->row_counts;
+}
+
+int vtab_restore_aliases(sqlite3 *db)
+{
+    struct vtabi_host *host = vtabi_host_find(db);
+    return host->partitioned ? vtabi_sqlite_code(vtabi_aliases_update(host)) : SQLITE_OK;
 }
 
 int vtab_confine(sqlite3 *db)

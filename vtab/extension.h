@@ -26,6 +26,10 @@ void vtab_imply_keyspace(struct sqlite3 *db, const char *keyspace);
 /* Returns the counts of a connection that has the extension. They live as long as it does. */
 struct vtab_row_counts *vtab_get_row_counts(struct sqlite3 *db);
 
+/* Lets views and triggers use partitioned tables again after sqlite3_drop_modules(). Returns an
+ * SQLite result code. */
+int vtab_restore_aliases(struct sqlite3 *db);
+
 /* Confines a connection to the data directory or cluster that ringlet_open or ringlet_connect has
  * opened. From then on, a table definition cannot use node=, and the extension's functions that
  * read files, switch to another directory or cluster, or administer the node do not exist. This

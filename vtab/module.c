@@ -25,6 +25,7 @@
 #include "vtab/connection/txn.h"
 #include "vtab/pages/vfs.h"
 #include "vtab/plan/cost.h"
+#include "vtab/schema/aliases.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/owned.h"
@@ -420,6 +421,8 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         BASE_TRY(vtabi_create_declared_indexes(table, err));
     if (table->is_mirrored && !table->attached)
         BASE_TRY(vtabi_partitioned_remember(table, definition.arguments, err));
+    if (table->is_mirrored)
+        BASE_TRY(vtabi_aliases_update(table->host));
     if (table->definition_to_store.len)
         vtabi_store_definition(table);
     return vtabi_txn_join(table, err); /* a created table gets no xBegin */
@@ -485,6 +488,31 @@ static int module_connect(sqlite3 *db, void *aux, int argc, const char *const *a
     return create_or_connect(db, aux, argc, argv, out, message, false);
 }
 
+/* Implements xConnect for an alias, with the definition that the mirror has or is about to get. */
+static int connect_alias(sqlite3 *db, void *aux, int argc, const char *const *argv,
+                         sqlite3_vtab **out, char **message)
+{
+    struct vtabi_alias *alias = aux;
+    struct base_err err = {0};
+    (void)argc;
+    if (vtabi_alias_connect(alias, argv[1], argv[2], &err) != BASE_OK) {
+        *message = sqlite3_mprintf("%s", err.text);
+        return SQLITE_ERROR;
+    }
+
+    char *arguments = vtabi_partitioned_get_arguments(alias->host, alias->name);
+    if (!arguments)
+        return SQLITE_NOMEM;
+    const char *const own[] = {"ringlet", VTABI_PARTITIONED, alias->name, arguments};
+    const int code = module_connect(db, alias->host, 3 + !!arguments[0], own, out, message);
+    sqlite3_free(arguments);
+    BASE_TRY(code);
+
+    /* The table belongs to the keyspace of the schema that uses it (see is_self_contained()). */
+    ((struct vtabi_table *)*out)->alias = alias;
+    return sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
+}
+
 static int module_disconnect(sqlite3_vtab *vtab)
 {
     table_free((struct vtabi_table *)vtab);
@@ -546,6 +574,8 @@ static int module_destroy(sqlite3_vtab *vtab)
         return rc == BASE_E_EXISTS ? SQLITE_CONSTRAINT_VTAB : vtabi_sqlite_code(rc);
     }
 
+    if (table->is_mirrored)
+        vtabi_partitioned_note_drop(table);
     vtabi_txn_note_drop(table->host);
     table_free(table);
     return SQLITE_OK;
@@ -638,7 +668,38 @@ static int module_filter(sqlite3_vtab_cursor *cursor, int plan_number, const cha
     const int rc = vtabi_cursor_filter(cursor, plan_number, plan, argc, argv);
     if (BASE_LIKELY(rc == SQLITE_OK))
         return rc;
-    return recover_declaration((struct vtabi_table *)cursor->pVtab, rc, false);
+
+    /* The LIMIT of a write is evaluated before any row changes, and SQLite now knows the table. */
+    struct vtabi_table *table = (struct vtabi_table *)cursor->pVtab;
+    const bool may_repeat = table->has_rowid_plan;
+    table->has_rowid_plan = false;
+    return may_repeat ? SQLITE_SCHEMA : recover_declaration(table, rc, false);
+}
+
+/* Returns a SQLite result code, which is SQLITE_OK if the running statement may use an alias. */
+static int check_alias(struct vtabi_table *table,
+                       int (*check)(struct vtabi_table *, struct base_err *), bool is_before_writes)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    const int rc = vtabi_report_status(&table->base, check(table, &err), &err);
+    return rc == SQLITE_OK ? rc : recover_declaration(table, rc, is_before_writes);
+}
+
+static int open_alias(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
+{
+    BASE_TRY(check_alias((struct vtabi_table *)vtab, vtabi_alias_check_use, false));
+    return vtabi_cursor_open(vtab, out);
+}
+
+static int filter_alias(sqlite3_vtab_cursor *cursor, int plan_number, const char *plan, int argc,
+                        sqlite3_value **argv)
+{
+    struct base_err err;
+    base_err_clear(&err);
+    BASE_TRY(vtabi_report_status(
+        cursor->pVtab, vtabi_alias_check_read((struct vtabi_table *)cursor->pVtab, &err), &err));
+    return module_filter(cursor, plan_number, plan, argc, argv);
 }
 
 /* The slow-query log times a write outside BEGIN from xBegin, and a COMMIT from xSync. */
@@ -649,6 +710,8 @@ static int module_begin(sqlite3_vtab *vtab)
     if (sqlite3_get_autocommit(table->host->db))
         vtabi_usage_begin(&table->write_usage, table->link);
 
+    if (table->alias)
+        BASE_TRY(check_alias(table, vtabi_alias_check_write, true));
     const int rc = check_write(table);
     if (rc != SQLITE_OK)
         return recover_declaration(table, rc, true);
@@ -700,6 +763,7 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
     }
     if (rc == SQLITE_OK)
         rc = vtabi_update(vtab, argc, argv, rowid);
+    table->has_statement_write = true;
     table->write_usage.rows += rc == SQLITE_OK;
     vtabi_count_rows(&table->host->row_counts.written, rc == SQLITE_OK);
     if (BASE_LIKELY(rc == SQLITE_OK))
@@ -769,7 +833,41 @@ static const struct {
 #endif
 };
 
+/* A transaction calls xBegin only once, so each row is checked. */
+static int update_alias(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int64 *rowid)
+{
+    struct vtabi_table *table = (struct vtabi_table *)vtab;
+    BASE_TRY(check_alias(table, vtabi_alias_check_write, false));
+    if (!table->has_statement_write)
+        BASE_TRY(check_alias(table, vtabi_alias_check_use, false));
+    return module_update(vtab, argc, argv, rowid);
+}
+
+/* Without xCreate, SQLite makes a table of the module's own name. */
+static const sqlite3_module alias_module = {
+    .iVersion = 2,
+    .xConnect = connect_alias,
+    .xBestIndex = vtabi_best_index,
+    .xDisconnect = module_disconnect,
+    .xOpen = open_alias,
+    .xClose = vtabi_cursor_close,
+    .xFilter = filter_alias,
+    .xNext = vtabi_cursor_next,
+    .xEof = vtabi_cursor_eof,
+    .xColumn = vtabi_cursor_column,
+    .xRowid = vtabi_cursor_rowid,
+    .xUpdate = update_alias,
+    .xBegin = module_begin,
+    .xSync = module_sync,
+    .xCommit = module_commit,
+    .xRollback = module_rollback,
+    .xSavepoint = vtabi_txn_savepoint,
+    .xRelease = vtabi_txn_release,
+    .xRollbackTo = vtabi_txn_rollback_to,
+};
+
 int vtabi_module_register(struct vtabi_host *host)
 {
+    host->alias_module = &alias_module;
     return sqlite3_create_module_v2(host->db, "ringlet", &module.methods, host, vtabi_host_release);
 }

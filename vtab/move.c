@@ -10,6 +10,7 @@
 #include "model/sql/text/token.h"
 #include "node/query/keyspace.h"
 #include "vtab/schema/mirror.h"
+#include "vtab/schema/partitioned.h"
 
 /* The plan's schema is not shared, so its parts may be changed. */
 #define EDIT(type, pointer) ((struct type *)(uintptr_t)(pointer))
@@ -127,28 +128,17 @@ static int plan_store(struct vtab_move_plan *plan, const struct vtabi_host *targ
 
 /* The file. */
 
-/* Returns true if a view, a trigger or the option content= of FTS names a connected partitioned
- * table. SQLite cannot be asked, because it compiles nothing that calls an unknown function. */
-static bool uses_partitioned(const struct vtabi_host *host, struct base_slice sql, bool is_virtual)
+/* Returns true if the name of a connected partitioned table follows `word` in a stored text. */
+static bool names_partitioned(const struct vtabi_host *host, struct base_slice sql,
+                              const char *word)
 {
-    uint64_t in_from = 0; /* one bit for each level of parentheses, with the innermost lowest */
-    bool is_table = false;
-    for (struct base_slice token; (token = sql_next_token(&sql)).len;) {
-        for (const struct vtabi_table *t = host->tables; is_table && t; t = t->next)
+    while (sql_skip_past(&sql, word)) {
+        struct base_slice rest = sql, token = sql_next_token(&rest);
+        if (sql_is_one_of(token, "= from"))
+            token = sql_next_token(&rest);
+        for (const struct vtabi_table *t = host->tables; t; t = t->next)
             if (sql_may_be_name(token, base_slice_str(t->name)))
                 return true;
-
-        if (sql_token_is(token, "("))
-            in_from = in_from << 1 | is_table;
-        else if (sql_token_is(token, ")"))
-            in_from >>= 1;
-        else if (sql_is_one_of(token, "from select where group order values ;"))
-            in_from = (in_from & ~UINT64_C(1)) | sql_token_is(token, "from");
-
-        if (!sql_is_one_of(sql_strip_quotes(token),
-                           "main . = or abort fail ignore replace rollback"))
-            is_table = sql_is_one_of(token, is_virtual ? "content" : "from join into update") ||
-                       ((in_from & 1) && sql_is_one_of(token, ", ("));
     }
     return false;
 }
@@ -210,8 +200,14 @@ static int plan_object(struct vtab_move_plan *plan, struct vtabi_host *host,
                     !cql_keyspace_is_system(plan->schema->tables_by_id[i]->keyspace);
     note(&plan->obstacles, is_table && is_taken, base_slice_str(name),
          "the store or the target has a partitioned table of this name; rename one of them");
-    note(&plan->obstacles, uses_partitioned(host, base_slice_str((const char *)sql), is_virtual),
-         base_slice_str(name), "it uses a partitioned table; drop it, and create it in temp");
+
+    const struct base_slice text = base_slice_str((const char *)sql);
+    note(&plan->obstacles, is_virtual && names_partitioned(host, text, "content"),
+         base_slice_str(name), "its content is a partitioned table; name a view of that instead");
+    note(&plan->obstacles, sqlite3_column_int(row, 4) && names_partitioned(host, text, "delete"),
+         base_slice_str(name),
+         "it deletes partitioned rows when an ordinary table changes, which a cluster cannot do "
+         "atomically; drop it, and delete them in a transaction of their own");
     return BASE_OK;
 }
 
@@ -238,7 +234,9 @@ int vtab_plan_move(sqlite3 *source, sqlite3 *target, bool has_store, bool is_res
 
     sqlite3_stmt *row;
     int rc = vtabi_prepare(source, &row, err,
-                           "SELECT name, sql, type = 'table' AND rootpage = 0, type <> 'trigger' "
+                           "SELECT name, sql, type = 'table' AND rootpage = 0, type <> 'trigger', "
+                           "type = 'trigger' AND lower(tbl_name) IN (SELECT lower(name) FROM "
+                           "main.sqlite_schema WHERE type = 'table') "
                            "FROM main.sqlite_schema WHERE type <> 'index'");
     while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW)
         rc = plan_object(plan, from, to, row, err);
@@ -256,5 +254,6 @@ int vtab_remove_definitions(sqlite3 *copy, struct base_err *err)
         BASE_TRY(vtabi_shadow_drop(table, err));
 
     BASE_TRY(vtabi_exec(copy, err, "DROP TABLE IF EXISTS main.ringlet_owned_tables"));
-    return vtabi_delete_definitions(copy, err);
+    BASE_TRY(vtabi_delete_definitions(copy, err));
+    return vtabi_exec(copy, err, VTABI_INSERT_NOTICE, VTABI_NOTICE_SQL);
 }

@@ -30,7 +30,8 @@ BASE_MUST int vtab_plan_move(struct sqlite3 *source, struct sqlite3 *target, boo
                              bool is_resumed, struct vtab_move_plan *plan, struct base_err *err);
 
 /* Removes the definitions, their shadow tables and their registry from a scratch copy of the
- * source, without a journal or syncs. Equal copies give equal results. */
+ * source, without a journal or syncs, and adds the notice that copies lack their rows. Equal copies
+ * give equal results. */
 BASE_MUST int vtab_remove_definitions(struct sqlite3 *copy, struct base_err *err);
 
 #endif

@@ -72,3 +72,17 @@ int cli_open_database(const struct cli_options *options, const char *target, con
     const char *cause = strstr(sqlite3_errmsg(*out), "cannot open");
     return base_err_set(err, BASE_E_INVALID, "%s", cause ? cause : vtab_describe_error(*out));
 }
+
+bool cli_may_have_ordinary_tables(const char *path)
+{
+    static const char query[] = "SELECT 1 FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND "
+                                "name <> 'ringlet_owned_tables' AND sql NOT LIKE '%USING ringlet%'";
+    sqlite3 *db = NULL;
+    sqlite3_stmt *row = NULL;
+    const bool has_none = sqlite3_open_v2(path, &db, SQLITE_OPEN_READONLY, NULL) == SQLITE_OK &&
+                          sqlite3_prepare_v2(db, query, -1, &row, NULL) == SQLITE_OK &&
+                          sqlite3_step(row) == SQLITE_DONE;
+    sqlite3_finalize(row);
+    sqlite3_close(db);
+    return !has_none;
+}

@@ -13,4 +13,8 @@
 BASE_MUST int cli_open_database(const struct cli_options *options, const char *target,
                                 const char *query, sqlite3 **out, struct base_err *err);
 
+/* Returns false if a database file defines nothing but partitioned tables. It returns true if the
+ * file cannot be read at once. */
+bool cli_may_have_ordinary_tables(const char *path);
+
 #endif

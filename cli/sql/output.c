@@ -322,6 +322,13 @@ static int show_csv(struct result_printer *printer, struct base_err *err)
     return rc;
 }
 
+void cli_sql_print_done(const char *text)
+{
+    BASE_AUTO_BUF(quoted, CELL_SIZE_MAX);
+    if (base_json_put_string(&quoted, base_slice_str(text)) == BASE_OK)
+        printf("{\"statement\":%.*s,\"changes\":0}\n", BASE_SLICE_ARG(base_buf_view(&quoted)));
+}
+
 int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement, struct base_err *err)
 {
     struct result_printer printer = {

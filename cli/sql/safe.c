@@ -259,6 +259,7 @@ static int confine_connection(sqlite3 *db)
     BASE_TRY(vtab_confine(db));
     BASE_TRY(remove_forbidden_functions(db));
     BASE_TRY(sqlite3_drop_modules(db, allowed_modules));
+    BASE_TRY(vtab_restore_aliases(db));
     BASE_TRY(sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 1, NULL));
 
     /* Sorts and temporary tables then count against the heap limit instead of needing a file. */

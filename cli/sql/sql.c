@@ -20,6 +20,7 @@
 #include "cli/core/database.h"
 #include "cli/core/wait.h"
 #include "cli/sql/sql_private.h"
+#include "model/sql/text/token.h"
 #include "node/client.h"
 #include "node/query/keyspace.h"
 #include "vtab/extension.h"
@@ -86,16 +87,33 @@ static const char *get_ordinary_advice(const struct cli_sql *sql)
                : "; for an ordinary table, run `ringlet sql FILE` and use its plain name";
 }
 
-/* SQLite refuses to alter or index a virtual table without asking its module, and has no code for
- * that. Its message therefore decides, but only whether advice is added. */
-static bool needs_ringlet_alter(const struct cli_sql *sql, const char *message)
+/* Returns the length of the first statement of `text`, with its semicolon, if that is ALTER TABLE,
+ * CREATE INDEX or DROP INDEX. Otherwise returns 0. */
+static size_t measure_alteration(const char *text)
 {
-    static const char missing[] = "no such table: main."; /* CREATE INDEX seeks only there */
-    if (strncmp(message, missing, strlen(missing)) == 0)
-        return sqlite3_table_column_metadata(sql->db, "partitioned", message + strlen(missing),
-                                             NULL, NULL, NULL, NULL, NULL, NULL) == SQLITE_OK;
-    return sqlite3_strglob("virtual tables may not be *", message) == 0 ||
-           sqlite3_strglob("cannot * virtual table \"*", message) == 0;
+    struct base_slice rest = base_slice_str(text), verb;
+    while (sql_token_is(verb = sql_next_token(&rest), ";"))
+        ;
+    if (!sql_token_is(verb, "alter") && !(sql_is_one_of(verb, "create drop") &&
+                                          sql_is_one_of(sql_next_token(&rest), "index unique")))
+        return 0;
+    return sql_skip_past(&rest, ";") ? (size_t)((const char *)rest.data - text) : strlen(text);
+}
+
+/* Returns true if a statement may name a table of another keyspace that has a partitioned namesake
+ * in the connection's own. SQLite compiles that even without the keyspace (docs/decisions/0171). */
+static bool may_name_namesake(const struct cli_sql *sql, const char *text)
+{
+    struct base_slice rest = base_slice_str(sql->is_replicated ? text : "");
+    bool is_found = false;
+    while (!is_found && sql_skip_past(&rest, ".")) {
+        const struct base_slice token = sql_strip_quotes(sql_next_token(&rest));
+        char *name = sqlite3_mprintf("%.*s", BASE_SLICE_ARG(token));
+        is_found = name && !sqlite3_table_column_metadata(sql->db, "partitioned", name, NULL, NULL,
+                                                          NULL, NULL, NULL, NULL);
+        sqlite3_free(name);
+    }
+    return is_found;
 }
 
 /* Compiles the first statement of `text` and sets `*rest` to the text after it. */
@@ -123,21 +141,36 @@ static int compile(struct cli_sql *sql, const char *text, sqlite3_stmt **out, co
                  may_be_ordinary ? get_ordinary_advice(sql) : "");
     if (!no_table)
         base_redact_error(err, base_slice_str(text));
-    if (needs_ringlet_alter(sql, base_err_text(err)))
-        base_err_set(
-            err, BASE_E_INVALID,
-            "%s; to alter or index a partitioned table, run SELECT ringlet_alter('STATEMENT')",
-            base_err_text(err));
     return BASE_E_INVALID;
 }
 
-/* Compiles a statement with the keyspaces that it needs. */
+/* Passes the first `len` bytes of `text` to ringlet_alter(). */
+static int run_alteration(struct cli_sql *sql, const char *text, size_t len, struct base_err *err)
+{
+    const struct base_slice statement = base_slice(text, len);
+    char *copy = strndup(text + strspn(text, "; \t\r\n"), len - strspn(text, "; \t\r\n"));
+    const int rc =
+        copy ? cli_sql_query(sql, "SELECT ringlet_alter(?1)", (const char *[]){copy}, 1, NULL, err)
+             : base_err_no_memory(err, NULL);
+    if (rc == BASE_OK && sql->json)
+        cli_sql_print_done(copy);
+    else if (rc != BASE_OK)
+        base_redact_error(err, statement);
+    free(copy);
+    return rc;
+}
+
+/* Compiles a statement with the keyspaces that it needs. One that alters or indexes a table, and
+ * that SQLite refuses or ignores, is run by ringlet_alter() instead, and *out is then NULL. */
 static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt **out,
                              const char **rest, struct base_err *err)
 {
     struct base_err ignored = {0};
     int rc = compile(sql, text, out, rest, &ignored);
-    if (rc == BASE_OK && (!*out || sql->has_action || sql->database_file))
+    const size_t alteration_len = rc == BASE_OK && sql->has_action ? 0 : measure_alteration(text);
+    if (rc == BASE_OK && !alteration_len &&
+        (!*out || sql->database_file ||
+         (sql->has_action && !may_name_namesake(sql, sqlite3_sql(*out)))))
         return BASE_OK;
 
     /* DROP TABLE IF EXISTS compiles to no action as long as its table has not been imported. */
@@ -147,6 +180,12 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
     BASE_TRY(rc);
 
     rc = compile(sql, text, out, rest, err);
+    if (alteration_len && !sql->is_definition_refused) {
+        sqlite3_finalize(*out);
+        *out = NULL;
+        *rest = text + alteration_len;
+        return run_alteration(sql, text, alteration_len, err);
+    }
     if (rc == BASE_OK || sql->is_definition_refused || !cli_sql_detach_others(sql))
         return rc;
     return compile(sql, text, out, rest, &ignored);
@@ -160,7 +199,7 @@ static int prepare_table_list(struct cli_sql *sql, sqlite3_stmt **out, struct ba
     "WHEN type = 'view' THEN type WHEN NOT rootpage AND sql LIKE "                                 \
     "'%USING ringlet%' THEN 'partitioned' ELSE 'ordinary' END AS kind FROM " schema                \
     ".sqlite_schema WHERE type IN ('table', 'view') AND name NOT GLOB 'sqlite_*' AND "             \
-    "name <> 'ringlet_owned_tables'"
+    "name NOT IN ('ringlet_owned_tables', 'ringlet_notice')"
 
     const char *query =
         sql->is_replicated   ? LIST_OF("main") " UNION ALL " LIST_OF("partitioned") " ORDER BY 1"

@@ -49,6 +49,8 @@ BASE_MUST int cli_sql_query(struct cli_sql *sql, const char *text, const char *c
  * hexadecimal after 0x. "more" is present if the result had more than `rows_max` rows. */
 BASE_MUST int cli_sql_run_and_print(struct cli_sql *sql, sqlite3_stmt *statement,
                                     struct base_err *err);
+/* Prints the JSON line of a statement that has run without changing rows. */
+void cli_sql_print_done(const char *text);
 /* Prints `err` as the "error" member of the unfinished JSON line, or as a line of its own if there
  * is none. */
 void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err);

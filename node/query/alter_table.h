@@ -16,7 +16,7 @@ enum { NODE_ALTERATION_ENTRIES_MAX = 5 };
  * omitted. All pointers are borrowed. */
 struct node_alteration {
     const struct model_table *table;       /* the version from which the parts were derived */
-    const char *add_column, *create_index; /* CQL statements */
+    const char *add_column, *create_index; /* CQL: ALTER TABLE with ADD or WITH; CREATE INDEX */
     uint32_t dropped_index_id;
     /* This column of `table` gets the name `new_name`. If that is empty, the column is dropped with
      * its indexes. */

@@ -58,7 +58,7 @@ int nodei_relay_require(struct nodei_relayed *r, struct cql_access access)
 }
 
 /* Makes the request need the permissions of the statement `text`, unless that is NULL. An
- * alteration carries the statements that add its column and its index. */
+ * alteration carries the statements that add its column or set its TTL, and that add its index. */
 static int require_text(struct nodei_relayed *r, enum cql_statement_kind kind, const char *text)
 {
     struct cql_prepared *part = base_arena_zalloc(r->arena, sizeof *part);
@@ -68,7 +68,8 @@ static int require_text(struct nodei_relayed *r, enum cql_statement_kind kind, c
 
     BASE_TRY(cql_parse(r->arena, base_slice_str(text), &statement, r->err));
     if (statement->kind != kind || statement->bind_count ||
-        (kind == CQL_ALTER_TABLE && statement->alter != CQL_ALTER_ADD))
+        (kind == CQL_ALTER_TABLE && statement->alter != CQL_ALTER_ADD &&
+         statement->alter != CQL_ALTER_WITH))
         return nodei_relay_reject(r->err);
 
     *part = (struct cql_prepared){.kind = kind, .statement = statement};

@@ -20,6 +20,7 @@
 #include "vtab/connection/txn.h"
 #include "vtab/pages/dispatch.h"
 #include "vtab/pages/vfs.h"
+#include "vtab/schema/aliases.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/peek.h"
@@ -204,6 +205,7 @@ bool vtabi_host_reload_tables(struct vtabi_host *host)
     if (state != SQLITE_TXN_NONE && !vtabi_is_select_without_table(db))
         return false;
 
+    vtabi_aliases_reconnect(host);
     if (state != SQLITE_TXN_WRITE) {
         sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &writable);
         rc = vtabi_exec(db, NULL, "PRAGMA writable_schema = RESET");
@@ -225,6 +227,7 @@ bool vtabi_host_reset_schema(struct vtabi_host *host)
     if (vtabi_running_statement_count(db) > 1)
         return false;
 
+    vtabi_aliases_reconnect(host);
     sqlite3_db_config(db, SQLITE_DBCONFIG_WRITABLE_SCHEMA, -1, &writable);
     const int rc = vtabi_prepare(db, &pragma, NULL, "PRAGMA writable_schema = RESET");
     sqlite3_finalize(pragma);

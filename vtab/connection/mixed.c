@@ -44,9 +44,13 @@ static int refuse(bool deletes, struct base_err *err)
 
 int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct base_err *err)
 {
-    if ((deletes || link->host->unlogged) && !link->temporary && vtabi_writes_database(link->host))
-        return refuse(deletes, err);
-    return BASE_OK;
+    if (link->temporary)
+        return BASE_OK;
+
+    /* The commit finds a deletion that precedes the first change, as in an INSTEAD OF trigger. */
+    const bool is_refused = link->host->unlogged ? vtabi_writes_database(link->host)
+                                                 : deletes && find_changed_file(link->host->db);
+    return is_refused ? refuse(deletes, err) : BASE_OK;
 }
 
 static int check_link(const struct vtabi_link *link, bool checks_servers, struct base_err *err)

@@ -13,7 +13,8 @@
  * that the running statement may do so. The function may run SQL. */
 bool vtabi_writes_database(const struct vtabi_host *host);
 
-/* Refuses a deletion, or any write in unlogged mode, if vtabi_writes_database() is true. */
+/* Refuses a deletion if the transaction has changed a replicated database, and any write in
+ * unlogged mode if vtabi_writes_database() is true. */
 BASE_MUST int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes,
                                       struct base_err *err);
 

@@ -181,7 +181,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
     }
 
     table->joined = true;
-    table->wrote = table->may_default_ttl = false;
+    table->wrote = table->may_default_ttl = table->has_statement_write = false;
     table->sync_round = 0;
     return BASE_OK;
 }
@@ -826,7 +826,7 @@ int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct vtabi_link *link = table->link;
     struct base_err err = {0};
-    table->may_default_ttl = false;
+    table->may_default_ttl = table->has_statement_write = false;
     if (!table->joined || level < link->savepoint_count)
         return SQLITE_OK;
     int rc = node_txn_savepoint(link->session, level, &err);

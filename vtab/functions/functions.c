@@ -9,6 +9,7 @@
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/times.h"
+#include "model/sql/text/token.h"
 #include "vtab/backup/backup.h"
 #include "vtab/pages/vfs.h"
 #include "vtab/schema/partitioned.h"
@@ -114,8 +115,12 @@ static int cql_function(struct call *call, struct base_err *err)
         return base_err_set(err, BASE_E_INVALID,
                             "usage: ringlet_cql(text [, value…]) with one CQL statement and one "
                             "value for each ? in it");
-    BASE_TRY(vtabi_run_cql(call->host, vtabi_value_get_text(call->argv[0]), call->argc - 1,
-                           call->argv + 1, &call->out, &has_rows, err));
+
+    struct base_slice text = vtabi_value_get_text(call->argv[0]);
+    BASE_TRY(vtabi_run_cql(call->host, text, call->argc - 1, call->argv + 1, &call->out, &has_rows,
+                           err));
+    if (sql_token_is(sql_next_token(&text), "alter"))
+        vtabi_correct_schema(call->host);
     return return_output(call, has_rows ? MODEL_SQL_JSON : MODEL_SQL_TEXT);
 }
 
@@ -621,8 +626,11 @@ static int import_table(struct vtabi_host *host, const char *schema,
     int rc = BASE_OK;
     if (imported && !keep)
         rc = vtabi_exec(host->db, err, "DROP TABLE \"%w\".\"%w\"", schema, name);
-    else if (!imported) /* See import_verdict(). */
-        rc = vtabi_exec(host->db, err, "DROP VIEW IF EXISTS \"%w\".\"%w\"", schema, name);
+    else if (!imported) /* See import_verdict(). IF EXISTS would find an alias. */
+        rc = vtabi_exec(
+            host->db, err,
+            "CREATE VIEW IF NOT EXISTS \"%w\".\"%w\" AS SELECT 1; DROP VIEW \"%w\".\"%w\"", schema,
+            name, schema, name);
     if (rc == BASE_OK && !keep)
         rc = vtabi_exec(host->db, err,
                         "CREATE VIRTUAL TABLE \"%w\".\"%w\" USING ringlet(\"%.*w\".\"%w\")", schema,

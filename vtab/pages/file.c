@@ -208,6 +208,13 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
         return vtabi_names_read_sealed(offset, out, (size_t)amount) ? SQLITE_OK
                                                                     : VTABI_IOERR_UNAVAILABLE;
 
+    /* After each SHARED lock, SQLite compares the counters at this offset with its cache. */
+    if (file->has_stale_cache && file->lock && offset == VTAB_HEADER_COUNTER_AT && amount == 16) {
+        file->has_stale_cache = false;
+        memset(out, 0xff, (size_t)amount);
+        return SQLITE_OK;
+    }
+
     /* While it opens the file, SQLite reads the header without a lock to guess the page size. */
     const uint64_t size = file->lock ? get_size(file) : 0;
     size_t len = (size_t)amount;
@@ -257,11 +264,36 @@ static void watch_free_pages(struct pages_connection *db, const uint8_t *header,
         pages_note_freed_space(db);
 }
 
+/* Takes the turn that take_turn() has deferred, if any. */
+static int take_deferred_turn(struct vtabi_file *file, struct base_err *err)
+{
+    if (file->defers_turn)
+        BASE_TRY(pages_lock(get_connection(file), NULL, file, err));
+    file->defers_turn = false;
+    return BASE_OK;
+}
+
+/* Returns true for the first page of a database without objects, user_version and application_id.
+ * SQLite writes that page only in a commit, and before all others of that commit. */
+static bool is_blank(const uint8_t *page)
+{
+    enum { APPLICATION_ID_AT = 68, LEAF = 13, CELL_COUNT_AT = VTAB_HEADER_SIZE + 3 };
+    return page[VTAB_HEADER_SIZE] == LEAF && !base_get_be16(page + CELL_COUNT_AT) &&
+           !base_get_be32(page + VTAB_HEADER_USER_VERSION_AT) &&
+           !base_get_be32(page + APPLICATION_ID_AT);
+}
+
 static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite3_int64 offset)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
     base_err_clear(&err);
+    file->has_stale_cache |= file->defers_turn && offset == 0 && is_blank(data);
+    if (file->defers_turn && file->has_stale_cache)
+        return SQLITE_OK;
+
+    BASE_TRY(report_write(file, take_deferred_turn(file, &err), &err));
+    file->has_written = true;
     if (offset == 0)
         watch_free_pages(get_connection(file), data, amount);
     const int rc = pages_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
@@ -273,6 +305,8 @@ static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
     base_err_clear(&err);
+    if (file->defers_turn)
+        return SQLITE_OK;
     return report_write(file, pages_truncate(get_connection(file), (uint64_t)size, &err), &err);
 }
 
@@ -409,6 +443,10 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
                             "no majority of the database's replicas responds; check the nodes, and "
                             "try again");
 
+    if (file->has_stale_cache)
+        return base_err_set(err, BASE_E_CONFLICT,
+                            "the schema has changed; finish the open queries, and try again");
+
     const char *schema = find_schema(file);
     const bool has_read = schema && sqlite3_txn_state(*file->db, schema) != SQLITE_TXN_NONE;
     file->has_committed = file->has_failed = false;
@@ -423,6 +461,14 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
     if (!(file->was_empty = pages_get_size(get_connection(file)) < VTAB_HEADER_SIZE))
         BASE_TRY(pages_read(get_connection(file), 0, file->first_header, sizeof file->first_header,
                             err));
+
+    /* A turn would create Ringlet's tables on another server, and apply their rules. These two
+     * statements lock the database even for partitioned tables alone (docs/decisions/0172). */
+    file->defers_turn =
+        file->was_empty && node_is_cql_only(file->config.node) && !file->is_retry &&
+        (vtabi_is_running(*file->db, "CREATE VIRTUAL") || vtabi_is_running(*file->db, "BEGIN"));
+    if (file->defers_turn)
+        return BASE_OK;
 
     bool (*on_busy)(void *) = file->is_retry ? call_busy_handler : stop_waiting;
     const int rc = pages_lock(get_connection(file), has_read ? NULL : on_busy, file, err);
@@ -491,6 +537,7 @@ static int file_unlock(sqlite3_file *handle, int lock)
     struct vtabi_file *file = get_file(handle);
     if (file->lock > SQLITE_LOCK_SHARED)
         pages_unlock(get_connection(file));
+    file->defers_turn = false;
     if (file->lock && lock == SQLITE_LOCK_NONE)
         vtabi_timing_end(file);
     if (lock < file->lock)
@@ -559,12 +606,14 @@ static int commit(sqlite3_file *handle, bool truncates)
 {
     struct vtabi_file *file = get_file(handle);
     struct base_err err = {0};
-    if (file->has_committed)
+    if (file->has_committed || file->defers_turn)
         return SQLITE_OK;
 
     int rc = finish_file(file, truncates, &err);
+    file->has_written = false;
     if (rc == BASE_OK)
         rc = run_check(handle, true, &err);
+    file->has_stale_cache |= file->has_written; /* the check may add to the schema */
     if (rc == BASE_OK)
         rc = pages_commit(get_connection(file), &err);
     pages_unlock(get_connection(file));
@@ -647,6 +696,7 @@ bool vtabi_file_checks_durability(const struct vtabi_file *file)
 
 int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err)
 {
+    BASE_TRY(take_deferred_turn(file, err));
     return pages_confirm_turn(get_connection(file), err);
 }
 
@@ -736,6 +786,11 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
 bool vtabi_file_has_checked_schema(const struct vtabi_file *file)
 {
     return file && file->lock && pages_is_vouched_for(get_connection(file));
+}
+
+bool vtabi_file_has_current_names(const struct vtabi_file *file)
+{
+    return !file->is_read_only && !file->may_have_stale_names;
 }
 
 bool vtabi_file_is_past(const struct vtabi_file *file)

@@ -58,6 +58,10 @@ struct vtabi_file {
     /* When the turn began, the file had this header, or was empty. */
     uint8_t first_header[100];
     bool was_empty;
+    bool defers_turn; /* SQLite has the RESERVED lock, but no turn has been taken (file.c) */
+    /* SQLite's cache has pages that the file lacks, or lacks some that it has. */
+    bool has_stale_cache;
+    bool has_written; /* xWrite sets it, so that a commit can tell whether its check has written */
     bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
     struct pages_scratch journal; /* the contents of the open journal */
     struct vtabi_scan scan;

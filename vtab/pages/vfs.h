@@ -82,6 +82,8 @@ bool vtabi_file_is_past(const struct vtabi_file *file);
 /* Returns true if the file, which may be NULL, is in a transaction whose snapshot has shown the
  * node's schema to be current. */
 bool vtabi_file_has_checked_schema(const struct vtabi_file *file);
+/* Returns true if the file is writable, and a majority has confirmed the schema that SQLite has. */
+bool vtabi_file_has_current_names(const struct vtabi_file *file);
 /* Returns false if the file's URI has durability=unchecked. */
 bool vtabi_file_checks_durability(const struct vtabi_file *file);
 /* Calls pages_confirm_turn() for a file in a write transaction. */

@@ -356,7 +356,7 @@ __attribute__((noinline)) static int prepare_plan(struct cursor *c, const char *
     }
 
     /* A plan that was made while the table was unavailable has been rejected as stale. */
-    if (c->plan.kind == VTABI_PLAN_REFUSED)
+    if ((c->table->has_rowid_plan = c->plan.kind == VTABI_PLAN_REFUSED))
         return base_err_set(err, BASE_E_STALE,
                             "%s: SQLite first connected to the table during this statement and "
                             "treated it as a rowid table; run the statement again",

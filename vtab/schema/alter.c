@@ -14,7 +14,13 @@
 #include "node/query/keyspace.h"
 #include "node/session/ddl.h"
 #include "vtab/connection/txn.h"
+#include "vtab/schema/mirror.h"
+#include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/statement.h"
+
+/* This change of the schema locks a file, and makes its other connections declare their tables
+ * again after the commit. It takes the name of the database twice. */
+#define NOTIFY "CREATE VIEW \"%w\".ringlet_notify AS SELECT 1; DROP VIEW \"%w\".ringlet_notify"
 
 /* Tables. */
 
@@ -251,28 +257,45 @@ static int write_schema_row(struct vtabi_alter *a, const struct schema_row *row,
     return rc;
 }
 
+/* Sets *out to the quoted columns of the table if a view or trigger in `schema` or in `other` may
+ * use it, and otherwise to NULL. */
+static int list_used_columns(struct vtabi_alter *a, const char *schema, const char *other,
+                             const char **out)
+{
+    sqlite3_stmt *query;
+    BASE_TRY(
+        vtabi_prepare(a->host->db, &query, a->err,
+                      "SELECT group_concat(printf('\"%%w\"', name)) FROM pragma_table_xinfo(%Q, "
+                      "%Q) WHERE EXISTS (SELECT 1 FROM (SELECT type, name, sql FROM "
+                      "\"%w\".sqlite_schema UNION SELECT type, name, sql FROM %s.sqlite_schema) "
+                      "WHERE type IN ('view', 'trigger') AND name <> '" VTABI_NOTICE "' AND "
+                      "instr(lower(sql), lower(%Q)))",
+                      a->table->name, a->table->schema, schema, other, a->table->name));
+    *out = sqlite3_step(query) == SQLITE_ROW ? copy_text(a, query, 0) : NULL;
+    return vtabi_finalize(a->host->db, query, BASE_OK, a->err);
+}
+
 /* Lets SQLite check and rewrite the views and triggers that may use the column, by running the
  * statement on an ordinary table that takes the place of the virtual one. The caller must write
  * the row again. */
-static int alter_stand_in(struct vtabi_alter *a, const struct schema_row *row, const char *text)
+static int alter_stand_in(struct vtabi_alter *a, const struct schema_row *row)
 {
     sqlite3 *db = a->host->db;
-    const char *schema = a->table->schema, *name = a->table->name;
-    sqlite3_stmt *query;
-    BASE_TRY(
-        vtabi_prepare(db, &query, a->err,
-                      "SELECT group_concat(printf('\"%%w\"', name)) FROM pragma_table_xinfo(%Q, "
-                      "%Q) WHERE EXISTS (SELECT 1 FROM (SELECT type, sql FROM "
-                      "\"%w\".sqlite_schema UNION ALL SELECT type, sql FROM temp.sqlite_schema) "
-                      "WHERE type IN ('view', 'trigger') AND instr(lower(sql), lower(%Q)))",
-                      name, schema, schema, name));
-    const char *columns = sqlite3_step(query) == SQLITE_ROW ? copy_text(a, query, 0) : NULL;
-    BASE_TRY(vtabi_finalize(db, query, BASE_OK, a->err));
-    if (!columns)
-        return BASE_OK;
+    const struct sql_statement *s = &a->statement;
+    const char *schema = a->table->schema, *name = a->table->name, *columns = NULL;
 
-    BASE_TRY(write_schema_row(a, row, "view", "ringlet_altered",
-                              BASE_SLICE_LIT("CREATE VIEW ringlet_altered AS SELECT 1")));
+    /* The stored views and triggers of a mirror's table are in the main database. */
+    if (a->table->is_mirrored)
+        BASE_TRY(list_used_columns(a, "main", "main", &columns));
+    if (columns) {
+        schema = "main";
+    } else {
+        BASE_TRY(list_used_columns(a, schema, "temp", &columns));
+        if (!columns)
+            return BASE_OK;
+        BASE_TRY(write_schema_row(a, row, "view", "ringlet_altered",
+                                  BASE_SLICE_LIT("CREATE VIEW ringlet_altered AS SELECT 1")));
+    }
     BASE_TRY(reload(a));
 
     /* The stand-in is created under a fixed name, by which an authorizer can recognize it. A legacy
@@ -287,7 +310,11 @@ static int alter_stand_in(struct vtabi_alter *a, const struct schema_row *row, c
     sqlite3_db_config(db, SQLITE_DBCONFIG_LEGACY_ALTER_TABLE, is_legacy, NULL);
     BASE_TRY(rc);
 
-    return vtabi_exec(db, a->err, "%s\n; DROP TABLE \"%w\".\"%w\"", text, schema, name);
+    const bool renames = s->kind == SQL_RENAME_COLUMN;
+    return vtabi_exec(
+        db, a->err, "ALTER TABLE \"%w\".\"%w\" %s COLUMN \"%w\" %s %.*s; DROP TABLE \"%w\".\"%w\"",
+        schema, name, renames ? "RENAME" : "DROP", s->column.data, renames ? "TO" : "",
+        BASE_SLICE_ARG(s->text), schema, name);
 }
 
 /* Makes the row state the new definition. */
@@ -422,8 +449,26 @@ static int rename_column(struct vtabi_alter *a, struct sql_definition *definitio
     return move_arrow_type(a, column->name, a->change.new_name);
 }
 
-/* Implements step 1 for ADD, DROP or RENAME COLUMN, whose text is `text`. */
-static int alter_columns(struct vtabi_alter *a, const char *text)
+/* Sets the default TTL of later writes, in the stored definition and in the file's `own`. */
+static int set_ttl(struct vtabi_alter *a, struct sql_definition *definition,
+                   struct sql_definition *own)
+{
+    struct sql_definition alone;
+    BASE_TRY(sql_definition_parse_columns(&a->arena, BASE_SLICE_LIT("k INT PRIMARY KEY"), &alone,
+                                          a->err));
+    BASE_TRY(sql_definition_set_ttl(&a->arena, &alone, a->statement.text, a->err));
+    BASE_TRY(sql_definition_set_ttl(&a->arena, definition, a->statement.text, a->err));
+    if (own->column_count)
+        BASE_TRY(sql_definition_set_ttl(&a->arena, own, a->statement.text, a->err));
+
+    char *text = sqlite3_mprintf("ALTER TABLE \"%.*w\".\"%.*w\" WITH %.*s",
+                                 BASE_SLICE_ARG(a->found->keyspace), BASE_SLICE_ARG(a->found->name),
+                                 BASE_SLICE_ARG(alone.with));
+    return vtabi_alter_take_text(a, text, &a->change.add_column);
+}
+
+/* Implements step 1 for ADD, DROP or RENAME COLUMN and for SET ttl. */
+static int alter_columns(struct vtabi_alter *a)
 {
     const struct sql_statement *s = &a->statement;
     struct schema_row row = {0};
@@ -444,6 +489,8 @@ static int alter_columns(struct vtabi_alter *a, const char *text)
     const struct model_column *column = sql_find_column(a->found, s->column);
     if (s->kind == SQL_ADD_COLUMN) {
         BASE_TRY(add_column(a, &definition));
+    } else if (s->kind == SQL_SET_TTL) {
+        BASE_TRY(set_ttl(a, &definition, &row.own));
     } else if (!column) {
         return base_err_set(a->err, BASE_E_INVALID, "no such column: \"%.*s\"",
                             BASE_SLICE_ARG(s->column));
@@ -452,7 +499,7 @@ static int alter_columns(struct vtabi_alter *a, const char *text)
             BASE_TRY(drop_column(a, &definition, column));
         else
             BASE_TRY(rename_column(a, &definition, column));
-        BASE_TRY(alter_stand_in(a, &row, text));
+        BASE_TRY(alter_stand_in(a, &row));
     }
 
     BASE_TRY(store_definition(a, &old, &definition));
@@ -504,15 +551,9 @@ static int check_alterable(const struct vtabi_alter *a)
 }
 
 /* Implements steps 1 and 2. */
-static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *name,
-                        const char *text)
+static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
-    /* A change of the schema locks the file, and makes its other connections declare their tables
-     * again after the commit. */
-    BASE_TRY(vtabi_exec(a->host->db, a->err,
-                        "CREATE VIEW \"%w\".ringlet_notify AS SELECT 1; "
-                        "DROP VIEW \"%w\".ringlet_notify",
-                        name->schema, name->schema));
+    BASE_TRY(vtabi_exec(a->host->db, a->err, NOTIFY, name->schema, name->schema));
     BASE_TRY(node_refresh_schema(a->table->link->session, true, a->err));
     BASE_TRY(reopen(a, name));
 
@@ -522,7 +563,7 @@ static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *na
     else if (a->statement.kind == SQL_DROP_INDEX)
         BASE_TRY(vtabi_alter_drop_index(a));
     else
-        BASE_TRY(alter_columns(a, text));
+        BASE_TRY(alter_columns(a));
 
     BASE_TRY(vtabi_shadow_drop(a->table, a->err));
     BASE_TRY(vtabi_txn_lock_files(a->host, a->err));
@@ -542,13 +583,13 @@ static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *nam
 }
 
 /* Executes the statement on the open partitioned table. */
-static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *name, const char *text)
+static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
     BASE_ASSERT(sqlite3_get_autocommit(a->host->db));
     BASE_TRY(vtabi_exec(a->host->db, a->err, "SAVEPOINT ringlet_alter"));
 
     /* After step 2, the error's code must not invite a retry. */
-    int rc = change_table(a, name, text);
+    int rc = change_table(a, name);
     if (rc == BASE_OK && commit_file(a, name) != BASE_OK)
         rc =
             base_err_wrap(a->err, BASE_E_UNKNOWN,
@@ -642,7 +683,7 @@ static int run_statement(struct vtabi_alter *a, const char *text)
     if (a->table)
         BASE_TRY(check_alterable(a));
     if (a->table && s->kind != SQL_RENAME_TABLE)
-        return alter_table(a, name, text);
+        return alter_table(a, name);
 
     /* SQLite does the rest itself, or reports that the table or the index does not exist. */
     close_table(a);
@@ -650,6 +691,61 @@ static int run_statement(struct vtabi_alter *a, const char *text)
     return rc != BASE_OK && sqlite3_extended_errcode(a->host->db) == SQLITE_CONSTRAINT_UNIQUE
                ? BASE_E_CONDITION
                : rc;
+}
+
+/* Rewrites the row of a table that the file owns, if CQL has made that untrue. */
+static int correct_row(struct vtabi_alter *a, const struct vtabi_table_name *name)
+{
+    struct schema_row row = {0};
+    BASE_TRY(vtabi_alter_open(a, name));
+    if (!a->table || !a->table->is_owned)
+        return BASE_OK;
+
+    /* CQL may also have replaced the stored definition, which then gives the columns' SQL types. */
+    struct sql_definition stored;
+    struct base_buf merged = make_buffer(a);
+    BASE_TRY(read_schema_row(a, &row));
+    BASE_TRY(sql_definition_parse_stored(&a->arena, a->found, &stored, a->err));
+    if (!stored.column_count || stored.removed_constraint || row.own.removed_constraint)
+        return BASE_OK;
+
+    const bool is_same =
+        !strcmp(sql_definition_hash(&stored).text, sql_definition_hash(&row.own).text);
+    sql_definition_put_arguments(&stored, &row.own, &merged);
+    BASE_TRY(base_buf_end(&merged));
+    BASE_TRY(sql_definition_parse_columns(
+        &a->arena, is_same ? row.own.arguments : base_buf_view(&merged), &stored, a->err));
+    const struct base_slice text =
+        vtabi_correct_definition(&a->arena, a->table->link->node, a->schema, a->found, stored);
+    if (base_slice_equal(text, row.own.arguments))
+        return BASE_OK;
+
+    struct base_buf sql = make_buffer(a);
+    base_buf_addf(&sql, "%.*s%.*s)", (int)row.prefix_len, row.sql, BASE_SLICE_ARG(text));
+    BASE_TRY(base_buf_end(&sql));
+    int rc = vtabi_exec(a->host->db, a->err, "BEGIN; " NOTIFY, "main", "main");
+    if (rc == BASE_OK)
+        rc = write_schema_row(a, &row, "table", name->name, base_buf_view(&sql));
+    (void)!vtabi_exec(a->host->db, NULL, rc == BASE_OK ? "COMMIT" : "ROLLBACK");
+    if (!sqlite3_get_autocommit(a->host->db))
+        (void)!vtabi_exec(a->host->db, NULL, "ROLLBACK");
+    return reload(a);
+}
+
+void vtabi_correct_schema(struct vtabi_host *host)
+{
+    struct vtabi_alter a = {.host = host, .err = &(struct base_err){0}};
+    struct vtabi_table_name *name = NULL;
+    if (!vtabi_get_path(host->db, "main") || !sqlite3_get_autocommit(host->db) ||
+        !vtabi_is_select_without_table(host->db))
+        return;
+
+    base_arena_init(&a.arena);
+    (void)!vtabi_alter_list_tables(&a, "main", NULL, &name);
+    for (; name; name = name->next)
+        if (name->has_usual_link)
+            (void)!correct_row(&a, name);
+    vtabi_alter_fini(&a);
 }
 
 int vtabi_run_alter(struct vtabi_host *host, const char *text, struct base_err *err)

@@ -35,6 +35,9 @@ struct vtabi_alter {
  * UNKNOWN or comes from the wait for a new index. Returns CONDITION if the rows violate a new
  * UNIQUE index. */
 BASE_MUST int vtabi_run_alter(struct vtabi_host *host, const char *text, struct base_err *err);
+/* Makes the definitions of the tables that the main file owns state what CQL has changed. It does
+ * nothing in a transaction or beside another statement, and ignores failures. */
+void vtabi_correct_schema(struct vtabi_host *host);
 /* Lists the tables and views that have this schema and name. NULL matches any. */
 BASE_MUST int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const char *name,
                                       struct vtabi_table_name **out);

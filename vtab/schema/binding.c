@@ -249,7 +249,8 @@ static int resolve_link(struct vtabi_table *table, struct base_err *err)
 struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema, const char *name)
 {
     struct vtabi_table *table = host->tables;
-    while (table && (sqlite3_stricmp(table->schema, schema) || sqlite3_stricmp(table->name, name)))
+    while (table && (table->alias || sqlite3_stricmp(table->schema, schema) ||
+                     sqlite3_stricmp(table->name, name)))
         table = table->next;
     return table;
 }

@@ -10,6 +10,8 @@
 #include "features/backup/backup.h"
 #include "model/schema/database.h"
 #include "model/schema/sql_definition.h"
+#include "model/schema/table_options.h"
+#include "model/sql/text/alter.h"
 #include "model/sql/text/token.h"
 #include "node/query/keyspace.h"
 #include "node/query/verdicts.h"
@@ -88,6 +90,18 @@ bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
     const bool exists = find_table(schema, base_slice_str(host->keyspace), sql_name) != NULL;
     model_schema_release(schema);
     return exists;
+}
+
+void vtabi_mirror_list_names(const struct vtabi_host *host, struct base_buf *out)
+{
+    struct model_schema *schema = node_schema(host->default_link->node);
+    const struct model_keyspace *all =
+        model_schema_keyspace(schema, base_slice_str(host->keyspace));
+    struct node_verdict unused;
+    for (size_t i = 0; all && i < all->table_count; i++)
+        if (get_sql_name(all->tables[i]).len && !vtabi_is_ambiguous(all, all->tables[i], &unused))
+            base_buf_addf(out, "%.*s%c", BASE_SLICE_ARG(get_sql_name(all->tables[i])), 0);
+    model_schema_release(schema);
 }
 
 int vtabi_mirror_resolve(struct vtabi_table *table, struct sql_definition *definition,
@@ -177,18 +191,72 @@ int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_n
     return BASE_OK;
 }
 
-/* Returns the table's arguments in their parentheses, or NULL if memory is exhausted. They are
- * empty, which is the attach form, if it has no definition. So they are if SQLite cannot parse
- * that, because one malformed row would make it refuse the whole schema. */
-static char *format_arguments(sqlite3 *db, const struct model_table *table,
-                              struct base_slice definitions)
+struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node *node,
+                                           const struct model_schema *schema,
+                                           const struct model_table *table,
+                                           struct sql_definition old)
 {
-    const struct base_slice definition = find_definition(table, definitions),
-                            options = get_entry(table, NODE_SQL_OPTIONS_KEY);
-    char *text = sqlite3_mprintf("(%.*s%s%.*s)", BASE_SLICE_ARG(definition),
-                                 options.len ? ", " : "", BASE_SLICE_ARG(options));
-    if (!text)
-        return NULL;
+    struct base_slice text = old.arguments;
+    struct sql_definition now = old;
+    if (old.removed_constraint || sql_definition_complete(arena, schema, table, &now, NULL))
+        return text;
+    if (strcmp(sql_definition_hash(&old).text, sql_definition_hash(&now).text) != 0)
+        text = now.arguments;
+
+    /* The normal form has no options that locate the table. */
+    if (old.names_table || old.node_spec.len || !old.omits_keyspace)
+        return text;
+
+    /* The defaults of another server would show as options. */
+    struct model_table shown = *table;
+    if (node_is_cql_only(node)) {
+        model_table_options_default(&shown.options);
+        shown.options.default_time_to_live_s = table->options.default_time_to_live_s;
+    }
+    return sql_definition_update_options(arena, &shown, &now, NULL) ||
+                   base_slice_equal(now.with, old.with)
+               ? text
+               : now.arguments;
+}
+
+/* Returns the table's arguments, or NULL if memory is exhausted. They are empty, which is the
+ * attach form, if it has no definition. */
+static char *get_arguments(const struct vtabi_host *host, const struct model_schema *schema,
+                           const struct model_table *table, struct base_slice definitions)
+{
+    BASE_AUTO_ARENA(arena);
+    struct base_slice text = table ? find_definition(table, definitions) : BASE_SLICE_LIT("");
+    if (!text.len)
+        return sqlite3_mprintf("");
+
+    const struct base_slice options = get_entry(table, NODE_SQL_OPTIONS_KEY);
+    struct sql_definition old;
+    if (!(model_table_get_sql_definition(table).len
+              ? sql_definition_parse_stored(&arena, table, &old, NULL)
+              : sql_definition_parse_columns(&arena, text, &old, NULL)))
+        text = vtabi_correct_definition(&arena, host->default_link->node, schema, table, old);
+    return sqlite3_mprintf("%.*s%s%.*s", BASE_SLICE_ARG(text), options.len ? ", " : "",
+                           BASE_SLICE_ARG(options));
+}
+
+char *vtabi_mirror_get_arguments(const struct vtabi_host *host, const char *sql_name,
+                                 struct base_slice definitions)
+{
+    struct model_schema *schema = node_schema(host->default_link->node);
+    char *text = get_arguments(
+        host, schema, find_table(schema, base_slice_str(host->keyspace), sql_name), definitions);
+    model_schema_release(schema);
+    return text;
+}
+
+/* Frees `arguments`, and returns them in parentheses. The result is empty if they are, or if SQLite
+ * cannot parse them, because one malformed row would make it refuse the whole schema. It is NULL if
+ * memory is exhausted. */
+static char *enclose_arguments(sqlite3 *db, char *arguments)
+{
+    char *text = arguments && arguments[0] ? sqlite3_mprintf("(%z)", arguments) : arguments;
+    if (!text || !text[0])
+        return text;
 
     /* SQLite only parses this statement, because the table exists. */
     sqlite3_stmt *probe;
@@ -197,20 +265,20 @@ static char *format_arguments(sqlite3 *db, const struct model_table *table,
                                  "ringlet%s",
                                  text);
     sqlite3_finalize(probe);
-    if (rc == BASE_OK && definition.len)
+    if (rc == BASE_OK)
         return text;
 
     sqlite3_free(text);
     return rc == BASE_E_NOMEM ? NULL : sqlite3_mprintf("");
 }
 
-static int insert_row(sqlite3_stmt *insert, const struct model_schema *schema,
-                      const struct model_table *table, struct base_slice definitions,
-                      struct base_err *err)
+static int insert_row(sqlite3_stmt *insert, const struct vtabi_host *host,
+                      const struct model_schema *schema, const struct model_table *table,
+                      struct base_slice definitions, struct base_err *err)
 {
     sqlite3 *db = sqlite3_db_handle(insert);
     char *name = vtabi_strdup(get_sql_name(table)),
-         *arguments = format_arguments(db, table, definitions);
+         *arguments = enclose_arguments(db, get_arguments(host, schema, table, definitions));
     char *sql = name && arguments ? sqlite3_mprintf("CREATE VIRTUAL TABLE \"%w\" USING ringlet%s",
                                                     name, arguments)
                                   : NULL;
@@ -277,7 +345,7 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
         struct node_verdict verdict;
         rc = vtabi_is_ambiguous(keyspace, keyspace->tables[i], &verdict)
                  ? insert_unserved(db, &verdict, err)
-                 : insert_row(insert, schema, keyspace->tables[i], definitions, err);
+                 : insert_row(insert, host, schema, keyspace->tables[i], definitions, err);
     }
 
     /* These views only improve an error, so the mirror is usable without them. */
@@ -294,6 +362,24 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
 static uint64_t mix(uint64_t hash, struct base_slice bytes)
 {
     return base_checksum_seeded(bytes.data, bytes.len, hash);
+}
+
+static uint64_t mix_option(uint64_t hash, const struct model_table *table,
+                           const struct model_table_option *option)
+{
+    const union model_table_option_ref value = model_table_option_get_ref(&table->options, option);
+    if (option->kind == MODEL_OPTION_TEXT)
+        return mix(hash, *value.text);
+    if (option->kind == MODEL_OPTION_BOOL)
+        return mix(hash, base_slice(value.flag, sizeof *value.flag));
+    if (option->kind == MODEL_OPTION_I32)
+        return mix(hash, base_slice(value.i32, sizeof *value.i32));
+    if (option->kind != MODEL_OPTION_MAP)
+        return mix(hash, base_slice(value.number, sizeof *value.number));
+
+    for (size_t i = 0; value.map != &table->options.extensions && i < value.map->count; i++)
+        hash = mix(mix(hash, value.map->items[i].key), value.map->items[i].value);
+    return hash;
 }
 
 uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
@@ -316,6 +402,8 @@ uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
                    get_entry(table, NODE_SQL_OPTIONS_KEY));
         for (size_t i = 0; i < table->column_count; i++)
             hash = mix(hash + table->columns[i].id, table->columns[i].name);
+        for (size_t i = 0; i < model_table_option_count; i++)
+            hash = mix_option(hash, table, &model_table_option_list[i]);
     }
     model_schema_release(schema);
     return hash;

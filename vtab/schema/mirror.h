@@ -35,6 +35,18 @@ BASE_MUST int vtabi_mirror_add_definition(const struct vtabi_host *host, const c
 bool vtabi_defines_ringlet_table(const unsigned char *sql);
 /* Deletes the rows of Ringlet's tables from a writable main.sqlite_schema. */
 BASE_MUST int vtabi_delete_definitions(sqlite3 *db, struct base_err *err);
+/* Returns the arguments of `old` with the columns and options that `table` has now, in `arena`.
+ * They stay as they were written if they are still true, or if they cannot be corrected. */
+struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node *node,
+                                           const struct model_schema *schema,
+                                           const struct model_table *table,
+                                           struct sql_definition old);
+/* Adds the SQL names of the keyspace's usable tables to `out`, each followed by a NUL. */
+void vtabi_mirror_list_names(const struct vtabi_host *host, struct base_buf *out);
+/* Returns the arguments of the table's row in the mirror, which are empty for the attach form and
+ * for a missing table. Returns NULL if memory is exhausted. Free them with sqlite3_free(). */
+char *vtabi_mirror_get_arguments(const struct vtabi_host *host, const char *sql_name,
+                                 struct base_slice definitions);
 /* Returns true if the keyspace has a table that SQL calls `sql_name`. */
 bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name);
 

@@ -323,7 +323,11 @@ static int record_name(const struct vtabi_table *table, const char *name, struct
 {
     sqlite3 *db = table->host->db;
     BASE_TRY(vtabi_registry_forget(db, table->schema, name, err));
-    return vtabi_registry_put(db, table->schema, table->id, name, false, table->node_spec, err);
+    const struct base_slice place = BASE_SLICE_LIT(
+        "The rows of this partitioned table are in FILE-ringlet/, and are missing from copies that "
+        ".backup, .dump or VACUUM INTO make. Save them with ringlet_backup().");
+    return vtabi_registry_put(db, table->schema, table->id, name, false,
+                              table->node_spec.len ? table->node_spec : place, err);
 }
 
 /* Makes a new definition use `holder`, a table of its name that was restored or copied, or whose

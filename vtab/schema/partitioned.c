@@ -6,6 +6,7 @@
 
 #include "vtab/connection/txn.h"
 #include "vtab/pages/vfs.h"
+#include "vtab/schema/aliases.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/sqlite/header.h"
 #include "vtab/sqlite/peek.h"
@@ -39,6 +40,7 @@ struct vtabi_partitioned {
     struct base_buf collisions;
     uint64_t verified_hash;
     uint32_t verified_cookie;
+    bool lacks_notice; /* at that hash and cookie, the main database needs VTABI_NOTICE */
 };
 
 static sqlite3_file *find_file(sqlite3 *db, const char *schema)
@@ -145,6 +147,8 @@ static int lock_mirror(sqlite3_file *file, int level)
     follow_keyspace(p, false);
     if (p->hash != p->built_hash || read_field(file, VTAB_HEADER_COOKIE_AT) != p->built_cookie) {
         BASE_TRY(rebuild(p, file, p->is_past ? NO_TABLES : KEYSPACE_TABLES));
+        if (!p->is_past && vtabi_aliases_update(p->host) != BASE_OK)
+            return SQLITE_IOERR_NOMEM;
         p->built_hash = p->hash;
         p->built_cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
     }
@@ -171,33 +175,59 @@ static int control_mirror(sqlite3_file *file, int op, void *arg)
 
 /* Collisions. */
 
-/* Appends the names in the main database `file` that partitioned tables have too. */
+/* Appends the names in the main database `file` that partitioned tables have too. Sets
+ * *lacks_notice if there are tables of both kinds, but no VTABI_NOTICE. It also updates the aliases,
+ * because a statement that has only a trigger's tables does not lock the mirror. */
 static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file,
-                           struct base_buf *out, struct base_err *err)
+                           struct base_buf *out, bool *lacks_notice, struct base_err *err)
 {
     BASE_AUTO_BUF(names, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(triggers, VTABI_BUF_MAX);
     int rc = p->hash ? vtabi_peek_names(file, IS_TABLE, &names, err) : BASE_OK;
+    if (rc == BASE_OK && !p->is_past && (p->hash || p->host->aliases)) {
+        BASE_TRY(vtabi_peek_names(file, "type = 'trigger' LIMIT 1", &triggers, err));
+        p->host->has_triggers = triggers.len > 0;
+        rc = base_err_explain(err, vtabi_aliases_update(p->host), "add aliases");
+    }
+    *lacks_notice = names.len > 0 && p->hash > 1; /* 1 stands for an empty keyspace of Cassandra */
 
     for (size_t at = 0, size; rc == BASE_OK && at < names.len; at += size) {
         const char *name = (const char *)names.data + at;
         size = strlen(name) + 1;
+        *lacks_notice &= sqlite3_stricmp(name, VTABI_NOTICE) != 0;
         if (vtabi_mirror_has_table(p->host, name))
             rc = base_buf_put(out, name, size);
     }
     return rc;
 }
 
+/* Adds VTABI_NOTICE to the pages that SQLite has written for a commit. The new counters make SQLite
+ * load them at its next lock, so nothing is done while another statement would keep this one. */
+static int add_notice(const struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
+{
+    if (vtabi_running_statement_count(p->host->db) > 1)
+        return BASE_OK;
+
+    char *sql =
+        sqlite3_mprintf("PRAGMA writable_schema = 1; BEGIN; " VTABI_INSERT_NOTICE
+                        "; PRAGMA schema_version = %d; COMMIT",
+                        VTABI_NOTICE_SQL, (int)(read_field(file, VTAB_HEADER_COOKIE_AT) + 1));
+    const int rc = sql ? vtabi_edit_file(file, sql, err) : base_err_no_memory(err, NULL);
+    sqlite3_free(sql);
+    return rc;
+}
+
 /* Refuses a commit that adds a collision. One that removes some of several must succeed. */
-static int check_commit(const struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
+static int check_commit(struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
 {
     BASE_AUTO_BUF(found, VTABI_BUF_MAX);
-    int rc = list_collisions(p, file, &found, err);
+    int rc = list_collisions(p, file, &found, &p->lacks_notice, err);
     if (rc == BASE_OK && found.len > p->collisions.len)
         rc = base_err_set(err, BASE_E_EXISTS,
                           "a partitioned table named %s already exists, which CREATE TABLE IF NOT "
                           "EXISTS cannot see; omit the CREATE, or choose another name",
                           (const char *)found.data + p->collisions.len);
-    return rc;
+    return rc == BASE_OK && p->lacks_notice ? add_notice(p, file, err) : rc;
 }
 
 /* Implements vtabi_check_fn. CQL can give a partitioned table the name of an ordinary one, which
@@ -213,16 +243,22 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     struct vtabi_partitioned *p = host->partitioned;
     const uint32_t cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
     p->encoding = read_field(file, VTAB_HEADER_ENCODING_AT);
-    if (is_commit && cookie == p->verified_cookie)
+    if (is_commit && cookie == p->verified_cookie && !p->lacks_notice)
         return BASE_OK;
 
     follow_keyspace(p, is_commit);
     if (is_commit)
         return check_commit(p, file, err);
 
+    /* SQLite is either about to load the schema, or to notice that it has been reset. */
+    if (vtabi_aliases_are_outdated(host) && vtabi_is_loading_schema(db))
+        vtabi_aliases_reconnect(p->host);
+    else if (vtabi_aliases_are_outdated(host) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE)
+        vtabi_host_reset_schema(p->host);
+
     if (cookie != p->verified_cookie || p->hash != p->verified_hash) {
         base_buf_reset(&p->collisions);
-        BASE_TRY(list_collisions(p, file, &p->collisions, err));
+        BASE_TRY(list_collisions(p, file, &p->collisions, &p->lacks_notice, err));
         p->verified_cookie = cookie;
         p->verified_hash = p->hash;
     }
@@ -338,6 +374,18 @@ int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
 
     /* SQLite 3.38 has already loaded the empty schema. */
     (void)!check_unused(db, VTABI_PARTITIONED, "", NULL);
+
+    /* CQL may have created the first partitioned table since the latest commit. This write adds the
+     * notice. It waits for no other writer, whose own commit would add it. */
+    if (p->lacks_notice && vtabi_file_has_current_names(vtabi_file_find(db, "main"))) {
+        const int timeout_ms = vtabi_get_busy_timeout_ms(db);
+        sqlite3_busy_timeout(db, 0);
+        (void)!vtabi_exec(db, NULL,
+                          "BEGIN; CREATE VIEW main." VTABI_NOTICE
+                          " AS SELECT 1; DROP VIEW main." VTABI_NOTICE "; COMMIT");
+        (void)!vtabi_exec(db, NULL, sqlite3_get_autocommit(db) ? "" : "ROLLBACK");
+        sqlite3_busy_timeout(db, timeout_ms);
+    }
     return BASE_OK;
 }
 
@@ -356,7 +404,30 @@ bool vtabi_is_partitioned_schema(const struct vtabi_host *host, const char *sche
     return file && file->pMethods == &host->partitioned->methods;
 }
 
+uint64_t vtabi_partitioned_get_hash(const struct vtabi_host *host)
+{
+    return host->partitioned->hash;
+}
+
+bool vtabi_partitioned_find(const struct vtabi_host *host, const char *name)
+{
+    if (!vtabi_mirror_has_table(host, name))
+        follow_keyspace(host->partitioned, true);
+    return vtabi_mirror_has_table(host, name);
+}
+
+char *vtabi_partitioned_get_arguments(const struct vtabi_host *host, const char *name)
+{
+    return vtabi_mirror_get_arguments(host, name, base_buf_view(&host->partitioned->definitions));
+}
+
 /* Statements. */
+
+void vtabi_partitioned_note_drop(const struct vtabi_table *table)
+{
+    vtabi_aliases_remove(table->host, table->name);
+    table->host->partitioned->built_hash = 0; /* the alias must return after a rollback */
+}
 
 const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host)
 {
@@ -425,6 +496,8 @@ int vtabi_partitioned_move(struct vtabi_table *table, const struct sql_definitio
     const struct vtabi_protection protection = vtabi_unprotect_schema(db);
     const int rc = move_definition(table, definition, err);
     vtabi_protect_schema(db, protection);
+
+    table->host->partitioned->lacks_notice = true; /* the commit finds out whether it does */
 
     /* Inside BEGIN, SQLite also remembers the table of a statement that has failed. */
     table->host->partitioned->has_placeholder = rc == BASE_OK || !sqlite3_get_autocommit(db);

@@ -8,6 +8,18 @@
 
 #define VTABI_PARTITIONED "partitioned"
 
+/* The view by which every copy of a replicated database says what it lacks (docs/decisions/0172).
+ * A dump of it must also load into a database that has the view already. */
+#define VTABI_NOTICE "ringlet_notice"
+#define VTABI_NOTICE_SQL                                                                           \
+    "CREATE VIEW IF NOT EXISTS " VTABI_NOTICE " AS SELECT 'The partitioned tables and their rows " \
+    "are missing from copies that .backup, .dump or VACUUM INTO make of this database. Save them " \
+    "with: ringlet backup create' AS notice"
+/* Inserts that view into a writable sqlite_schema, unless that has the name or is empty. */
+#define VTABI_INSERT_NOTICE                                                                        \
+    "INSERT INTO main.sqlite_schema SELECT 'view', n, n, 0, %Q FROM (SELECT '" VTABI_NOTICE        \
+    "' AS n) WHERE (SELECT max(lower(name) = n) FROM main.sqlite_schema) = 0"
+
 /* Attaches the mirror of host->keyspace, and from then on refuses collisions of names. It reads the
  * schema of the main database, and fails if that is unavailable. */
 BASE_MUST int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err);
@@ -15,6 +27,15 @@ BASE_MUST int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err 
 void vtabi_partitioned_free(struct vtabi_host *host);
 /* Returns true if `schema` is that mirror. */
 bool vtabi_is_partitioned_schema(const struct vtabi_host *host, const char *schema);
+
+/* Returns the latest vtabi_mirror_hash() that the connection has seen. */
+uint64_t vtabi_partitioned_get_hash(const struct vtabi_host *host);
+/* Returns true if the keyspace has the table. It asks the cluster before it returns false. */
+bool vtabi_partitioned_find(const struct vtabi_host *host, const char *name);
+/* Calls vtabi_mirror_get_arguments() with the definitions that the connection remembers. */
+char *vtabi_partitioned_get_arguments(const struct vtabi_host *host, const char *name);
+/* Hides a table of the mirror, which the connection has dropped, from views and triggers. */
+void vtabi_partitioned_note_drop(const struct vtabi_table *table);
 
 /* Returns the database whose table ringlet_enlist a link should write. It may run SQL, and
  * attach that database. The caller has set host->enlisting_link. */

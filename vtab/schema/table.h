@@ -101,6 +101,8 @@ struct vtabi_table {
     struct base_uuid id;
     bool is_anonymous; /* it lists columns, and names neither a keyspace nor a table */
     bool is_mirrored;  /* it is in a database that mirrors a keyspace (mirror.h) */
+    /* The module through which views and triggers use this instance, or NULL (aliases.h). */
+    struct vtabi_alias *alias;
     bool is_temporary; /* in temp, and kept in the temporary store by default */
     bool is_renamable; /* the definition names the CQL table, so RENAME is allowed */
     bool attached;     /* attach form; a shadow table records the columns */
@@ -133,9 +135,10 @@ struct vtabi_table {
     struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */
     /* The table takes part in its link's transaction, and has been written in it. */
     bool joined, wrote;
-    bool has_warned;     /* that its writes are dated ahead of the clock */
-    bool may_write;      /* the read-only check passed for the current transaction */
-    unsigned sync_round; /* the link's `sync_round` at this table's last xSync, or 0 */
+    bool has_statement_write; /* xUpdate has been called since xBegin or xSavepoint */
+    bool has_warned;          /* that its writes are dated ahead of the clock */
+    bool may_write;           /* the read-only check passed for the current transaction */
+    unsigned sync_round;      /* the link's `sync_round` at this table's last xSync, or 0 */
     /* An INSERT reads the connection's statements only if they may have changed. The
      * flag is cleared by xBegin and xSavepoint, one of which precedes every INSERT ... SELECT. The
      * number is the host's `plan_count` when no changeset was being applied to the table. */
@@ -146,6 +149,7 @@ struct vtabi_table {
     uint64_t written_rows, sized_rows;
     bool is_in_join;
     uint64_t first_plan_id;  /* the latest vtabi_plan.first_id */
+    bool has_rowid_plan;     /* xFilter is failing for a VTABI_PLAN_REFUSED */
     bool has_filtering_plan; /* the cost of some plan has depended on ringlet_allow_filtering() */
     int scan_consistency;    /* level of the latest scan, which the writes that follow it inherit */
     /* The name of a dropped column that the latest statement has read as NULL, or else NULL. */
@@ -263,7 +267,7 @@ static inline struct vtabi_write_facts vtabi_table_classify_write(const struct v
 {
     return vtabi_classify_write(table->host->db, &table->host->writes, table->name);
 }
-/* Returns the connected table of this name, or NULL. */
+/* Returns the connected table of this name that is no alias, or NULL. */
 struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema, const char *name);
 struct vtabi_binding *vtabi_binding_acquire(struct vtabi_binding *binding);
 void vtabi_binding_release(struct vtabi_binding *binding);

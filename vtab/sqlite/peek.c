@@ -80,6 +80,7 @@ void vtabi_peek_end(sqlite3 *db, sqlite3 *reader)
 struct proxy {
     sqlite3_io_methods methods; /* must be first */
     sqlite3_file *target;
+    bool is_written;
 };
 
 static int read_target(sqlite3_file *file, void *out, int len, sqlite3_int64 offset)
@@ -94,23 +95,58 @@ static int get_target_size(sqlite3_file *file, sqlite3_int64 *size)
     return target->pMethods->xFileSize(target, size);
 }
 
+static int write_target(sqlite3_file *file, const void *data, int len, sqlite3_int64 offset)
+{
+    struct proxy *proxy = (struct proxy *)file->pMethods;
+    proxy->is_written = true;
+    return proxy->target->pMethods->xWrite(proxy->target, data, len, offset);
+}
+
+static int truncate_target(sqlite3_file *file, sqlite3_int64 size)
+{
+    sqlite3_file *target = ((const struct proxy *)file->pMethods)->target;
+    return target->pMethods->xTruncate(target, size);
+}
+
+/* Opens a private connection to proxy->target. The caller closes *db even if this returns false. */
+static bool open_proxy(struct proxy *proxy, int flags, sqlite3 **db)
+{
+    sqlite3_file *file;
+    if (sqlite3_open_v2("proxy", db, flags | SQLITE_OPEN_PRIVATECACHE, "memdb") != SQLITE_OK ||
+        sqlite3_file_control(*db, NULL, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
+        return false;
+
+    proxy->methods = *file->pMethods;
+    proxy->methods.iVersion = 1; /* without xFetch */
+    proxy->methods.xRead = read_target;
+    proxy->methods.xWrite = write_target;
+    proxy->methods.xTruncate = truncate_target;
+    proxy->methods.xFileSize = get_target_size;
+    file->pMethods = &proxy->methods;
+    return true;
+}
+
+int vtabi_edit_file(sqlite3_file *target, const char *sql, struct base_err *err)
+{
+    struct proxy proxy = {.target = target};
+    sqlite3 *db = NULL;
+    const bool is_done = open_proxy(&proxy, SQLITE_OPEN_READWRITE, &db) &&
+                         sqlite3_db_config(db, SQLITE_DBCONFIG_DEFENSIVE, 0, NULL) == SQLITE_OK &&
+                         sqlite3_exec(db, sql, NULL, NULL, NULL) == SQLITE_OK;
+    sqlite3_close(db);
+    return is_done || !proxy.is_written ? BASE_OK
+                                        : base_err_set(err, BASE_E_IO, "cannot write the schema");
+}
+
 int vtabi_peek_names(sqlite3_file *target, const char *condition, struct base_buf *out,
                      struct base_err *err)
 {
     struct proxy proxy = {.target = target};
     sqlite3 *db = NULL;
-    sqlite3_file *file;
     sqlite3_stmt *row = NULL;
 
-    const int flags = SQLITE_OPEN_READONLY | SQLITE_OPEN_PRIVATECACHE;
-    if (sqlite3_open_v2("proxy", &db, flags, "memdb") == SQLITE_OK &&
-        sqlite3_file_control(db, NULL, SQLITE_FCNTL_FILE_POINTER, &file) == SQLITE_OK) {
-        proxy.methods = *file->pMethods;
-        proxy.methods.xRead = read_target;
-        proxy.methods.xFileSize = get_target_size;
-        file->pMethods = &proxy.methods;
+    if (open_proxy(&proxy, SQLITE_OPEN_READONLY, &db))
         (void)!vtabi_prepare(db, &row, NULL, "SELECT name FROM sqlite_schema WHERE %s", condition);
-    }
     while (row && sqlite3_step(row) == SQLITE_ROW && sqlite3_column_text(row, 0))
         base_buf_addf(out, "%s%c", sqlite3_column_text(row, 0), 0);
 

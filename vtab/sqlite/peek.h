@@ -37,5 +37,8 @@ int vtabi_get_busy_timeout_ms(sqlite3 *db);
  * `schema`.`name`. Returns false if the pragma fails. */
 bool vtabi_pragma_contains(sqlite3 *db, const char *schema, const char *name, int column,
                            const char *text);
+/* Runs one transaction on a file that is locked for writing, through a private connection. A
+ * failure is reported, as IO, only if it has left the file partly changed. */
+BASE_MUST int vtabi_edit_file(sqlite3_file *target, const char *sql, struct base_err *err);
 
 #endif

@@ -474,6 +474,7 @@ struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_ca
         struct vtabi_write_facts own = {0};
         if (sql_may_be_name(parsed->target, base_slice_str(table)))
             own = parsed->facts;
+        own.may_be_target = own.is_direct || own.is_insert || !parsed->target.len;
 
         /* A statement that has produced a row has finished writing. Of the others, the newest is
          * taken for the caller, but a RETURNING clause of any of them counts. */

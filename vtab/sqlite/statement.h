@@ -94,6 +94,9 @@ enum vtabi_source {
 /* What the running write does to one table. All members are zero unless that table is its target.
  * The slices point into the statement's text, and are valid until the calling method returns. */
 struct vtabi_write_facts {
+    bool
+        may_be_target; /* is also true for any table in an UPDATE or DELETE that begins with WITH */
+
     /* These four are false while several writes are running, because any may be the caller. */
     bool is_insert;
     bool is_direct; /* it is an INSERT, UPDATE or DELETE without WITH */

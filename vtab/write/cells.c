@@ -337,6 +337,7 @@ bool vtabi_is_new_value_null(struct vtabi_write *w, int column)
 int vtabi_serialize_new_value(struct vtabi_write *w, int column,
                               const struct model_sql_value *value)
 {
+    static const struct model_sql_value zero = {.kind = MODEL_SQL_INTEGER};
     const struct model_type *type =
         vtabi_get_sql_type(w->binding, vtabi_write_get_column(w, column));
     const enum sql_format format = w->table->declared[column - w->table->first_user_column].format;
@@ -347,6 +348,10 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
                             "NUMERIC is stored as a double, which would round %lld: declare the "
                             "column as INTEGER, or as DECIMAL without a size",
                             (long long)value->integer);
+
+    /* NUMERIC returns -0.0 as the integer 0, so it must not be another key. */
+    if (format == SQL_FORMAT_NUMBER && value->kind == MODEL_SQL_REAL && value->real == 0)
+        value = &zero;
 
     struct base_buf *out = &w->writer->value;
     const size_t start = out->len;

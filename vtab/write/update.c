@@ -226,7 +226,9 @@ static int put_key_value(struct vtabi_write *w, int column)
         return base_buf_put_slice(&w->writer->value, value);
     }
 
-    if (vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
+    /* NUMERIC has only one zero. */
+    if (w->table->declared[column - w->table->first_user_column].format != SQL_FORMAT_NUMBER &&
+        vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
                                     &value))
         return base_buf_put_slice(&w->writer->value, value);
 

@@ -100,16 +100,68 @@ def _explain(error: Any) -> None:
             error.args = (f"{error}: {cause}",)
 
 
-def _suggest_alter(error: Any, source: Any) -> None:
-    """Add the remedy if SQLite has refused to alter or index a virtual table. `source` is the connection or cursor."""
-    applies = re.fullmatch(r'virtual tables may not be \w+|cannot [a-z ]+ virtual table ".*"', str(error))
-    missing = re.fullmatch(r"no such table: main\.(.*)", str(error))  # CREATE INDEX seeks only there
-    if missing:
-        with contextlib.suppress(dbapi.Error):
-            query = "SELECT 1 FROM partitioned.sqlite_schema WHERE name = ? COLLATE NOCASE"
-            applies = dbapi.Cursor(getattr(source, "connection", source)).execute(query, missing.groups()).fetchone()
-    if applies:
-        error.args = (f"{error}; to alter or index a partitioned table, run SELECT ringlet_alter('STATEMENT')",)
+_GAP = r"(?:\s|--[^\n]*\n|/\*(?:[^*]|\*(?!/))*\*/)"
+#: The statements that `ringlet_alter` takes. The group matches those that SQLite would ignore for a partitioned table.
+_ALTERATION = re.compile(rf"{_GAP}*(?:ALTER\b|CREATE{_GAP}+(?:INDEX|UNIQUE)\b|DROP{_GAP}+INDEX\b({_GAP}+IF\b)?)", re.I)
+
+
+def _split(script: str) -> Iterator[str]:
+    """Yield the statements of a script."""
+    start = 0
+    for token in re.finditer(r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?\*/|;""", script, re.DOTALL):
+        if token[0] == ";" and dbapi.complete_statement(script[start : token.end()]):
+            yield script[start : token.end()]
+            start = token.end()
+    yield script[start:]
+
+
+@functools.lru_cache(maxsize=64)
+def _altering(base: Any) -> Any:
+    """Return a subclass of a class of connections or cursors that can alter and index partitioned tables."""
+    if not isinstance(base, type):
+        return base
+    inherited: Any = base
+
+    def execute(self: Any, sql: Any, *arguments: Any, **options: Any) -> Any:
+        match = isinstance(sql, str) and _ALTERATION.match(sql)
+        if not match or not match[1]:
+            try:
+                return inherited.execute(self, sql, *arguments, **options)
+            except dbapi.OperationalError as error:
+                if not match or getattr(error, "sqlite_errorcode", 1) != 1:
+                    raise
+        return dbapi.Cursor.execute(self, "SELECT 1 WHERE ringlet_alter(?)", (sql,))  # it returns no row
+
+    def executescript(self: Any, script: Any) -> Any:
+        statements = list(_split(script)) if isinstance(script, str) and re.search("(?i)alter|index", script) else []
+        if not any(map(_ALTERATION.match, statements)):
+            return inherited.executescript(self, script)
+
+        # The empty script ends a transaction wherever any other would. No statement may then begin one implicitly.
+        inherited.executescript(self, "")
+        connection, level = self.connection, self.connection.isolation_level
+        if not connection.in_transaction:
+            connection.isolation_level = None
+        try:
+            for statement in statements:
+                execute(self, statement).fetchall()
+        finally:
+            if level is not None:
+                connection.isolation_level = level
+        return self
+
+    def cursor(self: Any, factory: Any = dbapi.Cursor) -> Any:
+        return inherited.cursor(self, _altering(factory))
+
+    shortcuts = {
+        "execute": lambda self, *arguments: self.cursor().execute(*arguments),
+        "executescript": lambda self, script: self.cursor().executescript(script),
+    }
+    methods: Dict[str, Any] = {"execute": execute, "executescript": executescript}
+    if hasattr(base, "cursor"):  # the original shortcuts do not call cursor()
+        methods = {name: call for name, call in shortcuts.items() if getattr(base, name) is getattr(dbapi.Connection, name)}
+        methods["cursor"] = cursor
+    return type(base.__name__, (base,), {**methods, "__module__": base.__module__})
 
 
 def _explained(method: Any) -> Any:
@@ -118,7 +170,6 @@ def _explained(method: Any) -> Any:
             return method(*arguments, **options)
         except dbapi.DatabaseError as error:
             _explain(error)
-            _suggest_alter(error, arguments[0])
             raise
 
     return call
@@ -143,8 +194,6 @@ def _explaining(base: Any) -> Any:
     names = "execute executemany executescript fetchone fetchmany fetchall __next__ commit backup __exit__".split()
     methods = {name: _explained(getattr(base, name)) for name in names if hasattr(base, name)}
     methods.update({"cursor": cursor} if hasattr(base, "cursor") else {"__iter__": iterate})
-    if base.execute is dbapi.Connection.execute:  # type: ignore[attr-defined]  # it does not call cursor()
-        methods["execute"] = lambda self, *arguments: cursor(self).execute(*arguments)
     return type(base.__name__, (base,), {**methods, "__module__": base.__module__})
 
 
@@ -175,6 +224,8 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
 
     The path of a link opens the database that the link names. `connect("file:app.db?admin=1", uri=True)` adds an option.
 
+    The connection executes ALTER TABLE, CREATE INDEX and DROP INDEX on partitioned tables too, outside a transaction.
+
     The keyword arguments are those of sqlite3.connect.
     """
     name, url = os.fsdecode(database), split_url(database)
@@ -188,9 +239,11 @@ def connect(database: Union[str, "os.PathLike[str]"] = ":memory:", **options: An
     # A local file needs the VFS too, so that it can attach a link.
     _register_vfs()
 
+    options["factory"] = _altering(options.get("factory", dbapi.Connection))
+
     # Explanations cost time in every call, and the errors of a local file need none if they have their codes.
     if _LACKS_CODES or "vfs=ringlet" in name or _may_be_link(name):
-        options["factory"] = _explaining(options.get("factory", dbapi.Connection))
+        options["factory"] = _explaining(options["factory"])
         connection = _explained(dbapi.connect)(name, **options)
     else:
         connection = dbapi.connect(name, **options)

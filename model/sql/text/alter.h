@@ -23,6 +23,7 @@ enum sql_statement_kind {
     SQL_DROP_COLUMN,
     SQL_RENAME_COLUMN,
     SQL_RENAME_TABLE,
+    SQL_SET_TTL, /* ALTER TABLE name SET ttl = value */
     SQL_CREATE_INDEX,
     SQL_DROP_INDEX,
 };
@@ -32,7 +33,7 @@ struct sql_statement {
     enum sql_statement_kind kind;
     const char *schema, *table;         /* each is NULL if the statement does not name one */
     struct base_slice column, new_name; /* of the column to add, drop or rename */
-    /* the definition of the column to add, or the token that is a column's new name */
+    /* the definition of the column to add, or the token of a column's new name or of the ttl */
     struct base_slice text;
     struct sql_index index; /* DROP INDEX sets only the name */
     bool has_type;          /* the column to add has more than its name */
@@ -82,6 +83,9 @@ BASE_MUST int sql_definition_update_options(struct base_arena *arena,
                                             const struct model_table *table,
                                             struct sql_definition *definition,
                                             struct base_err *err);
+/* Replaces the definition's option ttl by one whose value is the token `value`. */
+BASE_MUST int sql_definition_set_ttl(struct base_arena *arena, struct sql_definition *definition,
+                                     struct base_slice value, struct base_err *err);
 /* Adds the column that `text` defines after the last one. */
 BASE_MUST int sql_definition_add(struct base_arena *arena, struct sql_definition *definition,
                                  struct base_slice text, struct base_err *err);

@@ -383,6 +383,20 @@ int sql_definition_update_options(struct base_arena *arena, const struct model_t
     return parse_again(arena, &out, definition, err);
 }
 
+int sql_definition_set_ttl(struct base_arena *arena, struct sql_definition *definition,
+                           struct base_slice value, struct base_err *err)
+{
+    struct base_buf out = sqli_make_buffer(arena);
+    struct base_slice rest;
+    for (const struct sql_element *e = definition->elements; e; e = e->next)
+        if (e->kind != SQL_ELEMENT_OPTION ||
+            !sql_is_one_of(split_element(e, &rest), "ttl default_time_to_live"))
+            put_element(e->text, &out);
+
+    base_buf_addf(&out, ", ttl=%.*s", BASE_SLICE_ARG(value));
+    return parse_again(arena, &out, definition, err);
+}
+
 /* Other forms. */
 
 void sql_definition_put_arguments(const struct sql_definition *stored,

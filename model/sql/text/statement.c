@@ -180,6 +180,13 @@ static void parse_alter_table(struct sqli_parser *p, struct sql_statement *out)
         return;
     }
 
+    if (sqli_parser_accept(p, "set ttl =") || sqli_parser_accept(p, "with ttl =")) {
+        out->kind = SQL_SET_TTL;
+        require(p, p->token.len && !sqli_parser_is_at(p, ";"));
+        out->text = sqli_parser_take(p);
+        return;
+    }
+
     if (sqli_parser_is_at(p, "alter"))
         sqli_parser_fail(p, BASE_E_INVALID,
                          "cannot change a column's type or constraints; rebuild the table, or in a "
