@@ -64,6 +64,7 @@ script_tests += \
 	tests/proc/reopen_test \
 	tests/proc/restrictions_test \
 	tests/proc/rights_test \
+	tests/proc/same_sql_test \
 	tests/proc/secure_cluster_test \
 	tests/proc/setup_test \
 	tests/proc/shell_test \
@@ -165,6 +166,7 @@ EXTRA_DIST += \
 	tests/proc/chaos \
 	tests/proc/cluster_sql.expected \
 	tests/proc/role_sql.expected \
+	tests/proc/same_sql.sql \
 	tests/proc/database_history \
 	tests/proc/database_workload.py \
 	tests/proc/faults.py \

@@ -82,7 +82,7 @@ static void add_row(struct outcome *o, sqlite3_stmt *statement)
     o->row_count++;
 }
 
-static void run_once(struct test *t, const char *sql, struct outcome *o)
+void diff_run(struct test *t, const char *sql, struct outcome *o)
 {
     sqlite3_stmt *statement = NULL;
     *o = (struct outcome){0};
@@ -96,16 +96,6 @@ static void run_once(struct test *t, const char *sql, struct outcome *o)
     snprintf(o->message, sizeof o->message, "%s", o->rc ? sqlite3_errmsg(t->db) : "");
     sqlite3_finalize(statement);
     o->changes = sqlite3_changes(t->db);
-}
-
-void diff_run(struct test *t, const char *sql, struct outcome *o)
-{
-    run_once(t, sql, o);
-
-    /* SQLite 3.40 miscompiles a DELETE with LIMIT that is a connection's first use of the table.
-     * Ringlet refuses it, and asks for it to be run again. */
-    if (strstr(o->message, "treated it as a rowid table"))
-        run_once(t, sql, o);
 }
 
 void diff_must(struct test *t, const char *fmt, ...)

@@ -23,8 +23,8 @@ SELECT * FROM r WHERE a = 'x';
 .changes
 DELETE FROM r WHERE ringlet_key IN (SELECT ringlet_key FROM r WHERE a = 'x');
 SELECT count(*) FROM r WHERE a = 'x';
--- compiled before SQLite knows the table: refused, and right the second time
-INSERT INTO r VALUES ('l', 1, 1), ('l', 2, 2);
+-- compiled before SQLite knows the table, and then compiled again
+INSERT INTO r VALUES ('l', 1, 1), ('l', 2, 2), ('l', 3, 3);
 .reopen
 DELETE FROM r WHERE a = 'l' ORDER BY c LIMIT 1;
 SELECT count(*) FROM r WHERE a = 'l';

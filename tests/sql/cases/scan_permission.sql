@@ -37,7 +37,7 @@ CREATE VIRTUAL TABLE unguarded USING ringlet(lab.t, allow_filtering=1);
 .reopen
 SELECT count(*) FROM unguarded;
 SELECT count(*) FROM t;
--- The option does not permit a statement that SQLite 3.40 has compiled for a rowid table.
+-- A statement that SQLite 3.40 has compiled for a rowid table must not take all rows for one.
 .reopen
 DELETE FROM unguarded LIMIT 1;
 DELETE FROM unguarded LIMIT 1;

@@ -29,7 +29,7 @@ REFUSAL = re.compile("|".join([
     "a number is not a time",  # This and the next two are the rules of strict tables.
     "this number may have been rounded",
     "SQLite may compare without the column's type",
-    "treated it as a rowid table",  # SQLite 3.40 compiled UPDATE or DELETE with LIMIT before it knew the table.
+    "would read its own rows",  # An INSERT in a cluster reads its table again through a stored view.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
     "do not read it before",  # A cluster cannot repeat the reads of a transactional table that is then replaced.
 ]))

@@ -146,8 +146,7 @@ class Workload:
         """Defines an SQL view of a Ringlet table, and triggers on a local table that read and write Ringlet tables."""
         rng, schema = self.rng, self.schema
         # Only temporary views and triggers can refer to the attached schema of ringlet_import.
-        # The same holds for the partitioned tables of a keyspace's URL.
-        temporary = rng.random() < 0.3 or schema.features.is_main_database or any(table.is_imported for table in schema.tables)
+        temporary = rng.random() < 0.3 or any(table.is_imported for table in schema.tables) and not schema.features.is_main_database
         kind, create = (SESSION, "CREATE TEMP") if temporary else (DEFINE, "CREATE")
         base = rng.choice(schema.select(PLAIN))
         builder = self.builder(True, can_bind=False)
@@ -157,6 +156,8 @@ class Workload:
                          f" WHERE allow_filtering = 1{condition}")
         schema.tables.append(Table("v0", VIEW, base.partition, base.clustering, base.regular))
 
+        if schema.features.is_main_database:  # The local tables are then in an attached file.
+            kind, create = SESSION, "CREATE TEMP"
         events = schema.select(LOCAL)[1]
         for event, row in ("INSERT", "new"), ("DELETE", "old"):
             if rng.random() < 0.6:
