@@ -176,8 +176,9 @@ static int control_mirror(sqlite3_file *file, int op, void *arg)
 /* Collisions. */
 
 /* Appends the names in the main database `file` that partitioned tables have too. Sets
- * *lacks_notice if there are tables of both kinds, but no VTABI_NOTICE. It also updates the aliases,
- * because a statement that has only a trigger's tables does not lock the mirror. */
+ * *lacks_notice if there are tables of both kinds, but no VTABI_NOTICE. If there are triggers, it
+ * also updates the aliases, because a statement with only their tables does not lock the mirror.
+ * Other databases get no alias this early, since SQLite would use it instead of loading the mirror. */
 static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file,
                            struct base_buf *out, bool *lacks_notice, struct base_err *err)
 {
@@ -187,7 +188,8 @@ static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file
     if (rc == BASE_OK && !p->is_past && (p->hash || p->host->aliases)) {
         BASE_TRY(vtabi_peek_names(file, "type = 'trigger' LIMIT 1", &triggers, err));
         p->host->has_triggers = triggers.len > 0;
-        rc = base_err_explain(err, vtabi_aliases_update(p->host), "add aliases");
+        if (p->host->has_triggers)
+            rc = base_err_explain(err, vtabi_aliases_update(p->host), "add aliases");
     }
     *lacks_notice = names.len > 0 && p->hash > 1; /* 1 stands for an empty keyspace of Cassandra */
 

@@ -436,7 +436,7 @@ TEST(test_point_reads_of_many_partitions)
             put_row(&m, i, 1, 1, 1);
             apply_bytes(mt, &m);
         }
-        ck_assert_ptr_nonnull(mt->shards[0].filter);
+        ck_assert_ptr_nonnull(atomic_load(&mt->shards[0].filter.words));
 
         for (uint64_t i = 0; i < PARTITIONS; i++) {
             struct model_read cmd = MODEL_READ_INIT;
