@@ -37,6 +37,8 @@ libmodel_la_SOURCES = \
 	model/page/command.h \
 	model/page/delta.c \
 	model/page/delta.h \
+	model/page/gaps.c \
+	model/page/gaps.h \
 	model/page/page.c \
 	model/page/page.h \
 	model/page/page_write.c \

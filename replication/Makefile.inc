@@ -126,6 +126,7 @@ libreplication_la_SOURCES = \
 	replication/paxos/transaction.c \
 	replication/paxos/transaction_private.h \
 	replication/paxos/value.c \
+	replication/read/agreement.c \
 	replication/read/by_index.c \
 	replication/read/by_rank.c \
 	replication/read/candidates.c \

@@ -399,6 +399,7 @@ void repl_config_init(struct repl_config *config)
         .view_updates_size_max = (size_t)32 << 20,
         .batchlog_entries_max = 262144,
         .page_size_bytes = UINT64_C(1) << 20,
+        .gap_items_min = 32,
         .metadata_log_entries = 1000,
         .dynamic_snitch_badness = 1.0,
         .clock_warn_ns = MS_TO_NS(100),

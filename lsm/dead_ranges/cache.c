@@ -6,7 +6,9 @@
  *  2. In the range of entry->tracked, only the rows whose keys have not been consumed can be live
  *     at or after entry->from_s, and none of them has a timestamp above `ts_max`.
  *  3. Every row that may have come to life since a watch was opened lies between the watch's
- *     `written_lo` and `written_hi`, or the watch has no entry. */
+ *     `written_lo` and `written_hi`, or the watch has no entry.
+ *  4. The first invariant holds for entry->agreed too. No write that may bring one of its rows to
+ *     life has arrived since the snapshot in which that row's range was agreed. */
 #include "lsm/dead_ranges/cache.h"
 
 #include <pthread.h>
@@ -33,7 +35,8 @@ struct lsmi_dead_entry {
     struct base_hash_entry link;
     TAILQ_ENTRY(lsmi_dead_entry) in_lru;
     struct base_uuid table_id;
-    struct lsmi_range_set dead;
+    struct lsmi_range_set dead, agreed;
+    uint64_t scope;               /* of `agreed` */
     struct tracked_rows *tracked; /* may be NULL */
     int64_t from_s;
     struct lsmi_dead_watch *watches;
@@ -111,6 +114,7 @@ static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *
     TAILQ_REMOVE(&shard->lru, e, in_lru);
     shard->size -= e->size;
     lsmi_range_set_fini(&e->dead);
+    lsmi_range_set_fini(&e->agreed);
     free(e->tracked);
     free(e);
 }
@@ -119,7 +123,8 @@ static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *
 static void update_size(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e)
 {
     shard->size -= e->size;
-    e->size = sizeof *e + e->pkey_len + e->dead.bytes.cap + (e->tracked ? e->tracked->size : 0);
+    e->size = sizeof *e + e->pkey_len + e->dead.bytes.cap + e->agreed.bytes.cap +
+              (e->tracked ? e->tracked->size : 0);
     shard->size += e->size;
     while (shard->size > shard->cache->shard_size_max && shard->entries.count > 1)
         remove_entry(shard, TAILQ_FIRST(&shard->lru) == e ? TAILQ_NEXT(e, in_lru)
@@ -136,6 +141,7 @@ static struct lsmi_dead_entry *find_or_add_entry(struct lsmi_dead_shard *shard,
     *e = (struct lsmi_dead_entry){.table_id = table_id, .from_s = INT64_MIN, .pkey_len = pkey.len};
     memcpy(e->pkey, pkey.data, pkey.len);
     lsmi_range_set_init(&e->dead);
+    lsmi_range_set_init(&e->agreed);
     base_hash_insert(&shard->entries, &e->link, hash_partition(table_id, pkey));
     atomic_fetch_add_explicit(&shard->cache->filter[e->link.hash % FILTER_SIZE], 1,
                               memory_order_relaxed);
@@ -230,8 +236,9 @@ static void settle_tracked_rows(struct lsmi_dead_shard *shard, struct lsmi_dead_
     struct base_slice next;
     peek_tracked_row(e->tracked, &next);
     if (next.len)
-        range.hi = lsmi_position_set(&shard->hi, next, MODEL_KEY_BEFORE) ? base_buf_view(&shard->hi)
-                                                                         : range.lo;
+        range.hi = model_position_set(&shard->hi, next, MODEL_KEY_BEFORE)
+                       ? base_buf_view(&shard->hi)
+                       : range.lo;
     lsmi_range_set_add(&e->dead, range, &shard->scratch);
     if (is_final || !next.len) {
         free(e->tracked);
@@ -260,10 +267,10 @@ static bool extend_written_range(struct lsmi_dead_watch *watch, struct base_slic
 {
     const bool is_empty = watch->written_lo.len == 0;
     if ((is_empty || base_slice_compare(lo, base_buf_view(&watch->written_lo)) < 0) &&
-        !lsmi_position_set(&watch->written_lo, lo, MODEL_KEY_BEFORE))
+        !model_position_set(&watch->written_lo, lo, MODEL_KEY_BEFORE))
         return false;
     return (!is_empty && base_slice_compare(hi, base_buf_view(&watch->written_hi)) < 0) ||
-           lsmi_position_set(&watch->written_hi, hi, MODEL_KEY_AFTER);
+           model_position_set(&watch->written_hi, hi, MODEL_KEY_AFTER);
 }
 
 static struct model_range get_written_range(const struct lsmi_dead_watch *watch)
@@ -286,13 +293,14 @@ static bool note_live_row(struct lsmi_dead_shard *shard, struct lsmi_dead_entry 
             return false;
     if (e->tracked && ranges_overlap(e->tracked->range, (struct model_range){ckey, ckey}))
         settle_tracked_rows(shard, e, true);
-    if (!lsmi_range_set_contains(&e->dead, ckey))
+    if (!lsmi_range_set_contains(&e->dead, ckey) && !lsmi_range_set_contains(&e->agreed, ckey))
         return true;
-    if (!lsmi_position_set(&shard->lo, ckey, MODEL_KEY_BEFORE) ||
-        !lsmi_position_set(&shard->hi, ckey, MODEL_KEY_AFTER))
+    if (!model_position_set(&shard->lo, ckey, MODEL_KEY_BEFORE) ||
+        !model_position_set(&shard->hi, ckey, MODEL_KEY_AFTER))
         return false;
     const struct model_range row = {base_buf_view(&shard->lo), base_buf_view(&shard->hi)};
     lsmi_range_set_subtract(&e->dead, row, &shard->scratch);
+    lsmi_range_set_subtract(&e->agreed, row, &shard->scratch);
     update_size(shard, e);
     return true;
 }
@@ -366,8 +374,8 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
             settle_tracked_rows(shard, e, false);
 
         lsmi_range_set_clear(ranges);
-        if (query->now_s >= e->from_s)
-            lsmi_range_set_copy(ranges, &e->dead);
+        if (query->now_s >= e->from_s && (!query->scope || query->scope == e->scope))
+            lsmi_range_set_copy(ranges, query->scope ? &e->agreed : &e->dead);
         lsmi_range_set_subtract(ranges, get_written_range(watch), &shard->scratch);
 
         watch->shard = shard;
@@ -400,18 +408,22 @@ void lsmi_dead_watch_close(struct lsmi_dead_watch *watch)
 }
 
 void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct model_range range,
-                                 int64_t from_s)
+                                 int64_t from_s, uint64_t scope)
 {
     struct lsmi_dead_shard *shard = watch->shard;
     pthread_mutex_lock(&shard->lock);
     struct lsmi_dead_entry *e = watch->entry;
+    if (e && scope && scope != e->scope) {
+        lsmi_range_set_clear(&e->agreed);
+        e->scope = scope;
+    }
     if (e) {
         lsmi_range_set_clear(&shard->found);
         lsmi_range_set_add(&shard->found, range, &shard->scratch);
         lsmi_range_set_subtract(&shard->found, get_written_range(watch), &shard->scratch);
         struct base_reader in = base_reader(base_buf_view(&shard->found.bytes));
         while (lsmi_range_set_next(&in, &range))
-            lsmi_range_set_add(&e->dead, range, &shard->scratch);
+            lsmi_range_set_add(scope ? &e->agreed : &e->dead, range, &shard->scratch);
         e->from_s = from_s > e->from_s ? from_s : e->from_s;
         update_size(shard, e);
     }

@@ -55,6 +55,8 @@ struct lsmi_dead_query {
      * empty. The rows from one to the other count as written. */
     struct model_range uncommitted;
     bool admits; /* create the entry if it does not exist */
+    /* If this is not 0, the query is for the ranges that were agreed in this scope. */
+    uint64_t scope;
 };
 /* Opens a watch and copies the partition's dead ranges to `ranges`. Returns false, leaving the
  * watch closed, if the partition has no entry. The caller holds the shard lock for reading, and
@@ -63,9 +65,10 @@ bool lsmi_dead_watch_open(struct lsmi_dead_watch *watch, struct lsmi_dead_cache 
                           const struct lsmi_dead_query *query, struct lsmi_range_set *ranges);
 void lsmi_dead_watch_close(struct lsmi_dead_watch *watch); /* accepts a closed watch */
 /* Reports that `range` has no live row in the read's snapshot. Reads that evaluate expiry at
- * `from_s` (seconds since 1970) or later may rely on that. */
+ * `from_s` (seconds since 1970) or later may rely on that. If `scope` is not 0, the range is agreed
+ * in that scope instead, and those of any other scope are forgotten. */
 void lsmi_dead_watch_report_dead(struct lsmi_dead_watch *watch, struct model_range range,
-                                 int64_t from_s);
+                                 int64_t from_s, uint64_t scope);
 
 /* All live rows of a range, which the reader is about to delete. */
 struct lsmi_live_rows {

@@ -1,20 +1,6 @@
 /* A small set of clustering ranges (lsm/dead_ranges/range_set.h). Each change rebuilds the set. */
 #include "lsm/dead_ranges/range_set.h"
 
-#include "model/type/key.h"
-
-const struct base_slice lsmi_position_first = {(const uint8_t *)"\x00", 1};
-const struct base_slice lsmi_position_last = {(const uint8_t *)"\xff", 1};
-
-bool lsmi_position_set(struct base_buf *out, struct base_slice key, uint8_t side)
-{
-    if (base_buf_set(out, key) != BASE_OK)
-        return false;
-    if (out->data[out->len - 1] == MODEL_KEY_AT)
-        out->data[out->len - 1] = side;
-    return true;
-}
-
 void lsmi_range_set_init(struct lsmi_range_set *set)
 {
     base_buf_init(&set->bytes, SIZE_MAX);

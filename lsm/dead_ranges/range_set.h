@@ -1,23 +1,15 @@
 /* A small set of clustering ranges.
  *
- * The bounds of a range are positions: clustering keys that lie between rows (model/type/key.h), or
- * one of the two infinities below. Positions compare with memcmp, and a range contains the rows
- * between its bounds. The set may forget ranges, or parts of them, to stay within its limits or
+ * The bounds of a range are positions (model/type/key.h), and it contains the rows
+ * between them. The set may forget ranges, or parts of them, to stay within its limits or
  * when memory runs out. It never covers a row that was not added, or that was subtracted. */
 #ifndef LSM_DEAD_RANGES_RANGE_SET_H
 #define LSM_DEAD_RANGES_RANGE_SET_H
 
 #include "model/row/merge.h"
+#include "model/type/key.h"
 
 enum { LSMI_RANGE_SET_MAX = 32, LSMI_POSITION_LEN_MAX = 1024 };
-
-/* The positions before and after all rows. */
-extern const struct base_slice lsmi_position_first, lsmi_position_last;
-
-/* Replaces the contents of `out` with `key`. If that is the key of a row, the result is the
- * position on one `side` of the row, MODEL_KEY_BEFORE or MODEL_KEY_AFTER. Returns false on
- * NOMEM. */
-BASE_MUST bool lsmi_position_set(struct base_buf *out, struct base_slice key, uint8_t side);
 
 /* Holds ascending ranges that neither overlap nor touch. It is not thread-safe. */
 struct lsmi_range_set {

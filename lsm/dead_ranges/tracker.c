@@ -22,6 +22,7 @@ void lsmi_dead_tracker_init(struct lsmi_dead_tracker *t)
     *t = (struct lsmi_dead_tracker){.threshold = UINT64_MAX};
     lsmi_dead_watch_init(&t->watch);
     lsmi_range_set_init(&t->known);
+    lsmi_range_set_init(&t->scratch);
     struct base_buf *buffers[] = {&t->gap_start, &t->start, &t->end, &t->batch_key, &t->keys};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_init(buffers[i], SIZE_MAX);
@@ -31,6 +32,7 @@ void lsmi_dead_tracker_fini(struct lsmi_dead_tracker *t)
 {
     lsmi_dead_watch_fini(&t->watch);
     lsmi_range_set_fini(&t->known);
+    lsmi_range_set_fini(&t->scratch);
     struct base_buf *buffers[] = {&t->gap_start, &t->start, &t->end, &t->batch_key, &t->keys};
     for (size_t i = 0; i < BASE_COUNT(buffers); i++)
         base_buf_fini(buffers[i]);
@@ -49,16 +51,21 @@ void lsmi_dead_tracker_end(struct lsmi_dead_tracker *t)
 /* Returns the slice with infinite positions in place of its empty bounds. */
 static struct model_range fill_bounds(struct model_range slice)
 {
-    return (struct model_range){slice.lo.len ? slice.lo : lsmi_position_first,
-                                slice.hi.len ? slice.hi : lsmi_position_last};
+    return (struct model_range){slice.lo.len ? slice.lo : model_position_first,
+                                slice.hi.len ? slice.hi : model_position_last};
 }
 
 /* Sets `out` to the position of the lower or upper bound of the read's only slice. */
 static bool get_slice_bound(const struct lsmi_dead_tracker *t, bool is_upper, struct base_buf *out)
 {
     const struct model_range slice = fill_bounds(t->cmd->slices.ranges[0]);
-    return is_upper ? lsmi_position_set(out, slice.hi, MODEL_KEY_AFTER)
-                    : lsmi_position_set(out, slice.lo, MODEL_KEY_BEFORE);
+    return is_upper ? model_position_set(out, slice.hi, MODEL_KEY_AFTER)
+                    : model_position_set(out, slice.lo, MODEL_KEY_BEFORE);
+}
+
+static bool admits_partition(const struct lsmi_dead_tracker *t)
+{
+    return t->collects_keys || (t->cmd->agreement && t->cmd->agreement->gap_hash);
 }
 
 bool lsmi_dead_tracker_begin(struct lsmi_dead_tracker *t, struct lsmi_dead_cache *cache,
@@ -73,7 +80,50 @@ bool lsmi_dead_tracker_begin(struct lsmi_dead_tracker *t, struct lsmi_dead_cache
     t->cache = cache;
     t->cmd = cmd;
     t->collects_keys = cmd->precedes_deletion && !cmd->reversed;
-    return t->collects_keys || lsmi_dead_cache_may_have(cache, cmd->table_id, cmd->pkey);
+    return admits_partition(t) || lsmi_dead_cache_may_have(cache, cmd->table_id, cmd->pkey);
+}
+
+/* Implements model_agreement.agree. */
+static void report_agreement(void *ctx)
+{
+    struct lsmi_dead_tracker *t = ctx;
+    const struct model_agreement *agreement = t->cmd->agreement;
+    if (t->watch.shard && get_slice_bound(t, false, &t->start) && get_slice_bound(t, true, &t->end))
+        lsmi_dead_watch_report_dead(
+            &t->watch, (struct model_range){base_buf_view(&t->start), base_buf_view(&t->end)},
+            agreement->dropped.depends_on_time ? t->cmd->now_s : INT64_MIN, agreement->scope);
+}
+
+/* Reduces the known ranges to those that the read may omit, and lists them for its reader. Returns
+ * false if memory runs out. */
+static bool list_omissions(struct lsmi_dead_tracker *t)
+{
+    struct model_agreement *agreement = t->cmd->agreement;
+    const bool reversed = t->cmd->reversed;
+    if (!get_slice_bound(t, false, &t->start) || !get_slice_bound(t, true, &t->end))
+        return false;
+
+    const struct model_range excluded[] = {{model_position_first, base_buf_view(&t->start)},
+                                           {base_buf_view(&t->end), model_position_last},
+                                           {reversed ? model_position_first : agreement->upto,
+                                            reversed ? agreement->upto : model_position_last}};
+    for (size_t i = 0; i < BASE_COUNT(excluded); i++)
+        lsmi_range_set_subtract(&t->known, excluded[i], &t->scratch);
+
+    struct model_range ranges[LSMI_RANGE_SET_MAX];
+    struct base_reader in = base_reader(base_buf_view(&t->known.bytes));
+    size_t count = 0;
+    while (count < t->known.count && lsmi_range_set_next(&in, &ranges[count]))
+        count++;
+    for (size_t i = 0; i < count; i++) {
+        const struct model_range range = ranges[reversed ? count - 1 - i : i];
+        base_buf_add_bytes(agreement->omissions, reversed ? range.hi : range.lo);
+        base_buf_add_bytes(agreement->omissions, reversed ? range.lo : range.hi);
+    }
+
+    agreement->agree = report_agreement;
+    agreement->ctx = t;
+    return base_buf_end_or_undo(agreement->omissions, 0) == BASE_OK;
 }
 
 bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range uncommitted)
@@ -82,11 +132,14 @@ bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range unc
                                           .pkey = t->cmd->pkey,
                                           .now_s = t->cmd->now_s,
                                           .uncommitted = uncommitted,
-                                          .admits = t->collects_keys};
+                                          .admits = admits_partition(t),
+                                          .scope =
+                                              t->cmd->agreement ? t->cmd->agreement->scope : 0};
     if (!get_slice_bound(t, t->cmd->reversed, &t->gap_start) ||
         !lsmi_dead_watch_open(&t->watch, t->cache, &query, &t->known))
         return false;
-    t->threshold = 0;
+    if (!query.scope) /* the merge of a read with an agreement does not count in t->dropped */
+        t->threshold = 0;
     t->has_row = false;
     t->ts_max = INT64_MAX;
     base_buf_reset(&t->keys);
@@ -100,15 +153,18 @@ static void add_slice(struct lsmi_dead_tracker *t, struct base_slice lo, struct 
     if (base_slice_compare(lo, hi) <= 0 &&
         (!base_slice_equal(lo, hi) || lo.data[lo.len - 1] == MODEL_KEY_AT))
         t->slices[t->narrowed.slices.count++] =
-            (struct model_range){base_slice_equal(lo, lsmi_position_first) ? unbounded : lo,
-                                 base_slice_equal(hi, lsmi_position_last) ? unbounded : hi};
+            (struct model_range){base_slice_equal(lo, model_position_first) ? unbounded : lo,
+                                 base_slice_equal(hi, model_position_last) ? unbounded : hi};
 }
 
 const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t)
 {
-    if (t->known.count == 0 || base_array_reserve((void **)&t->slices, &t->slice_cap,
-                                                  t->known.count + 1, sizeof *t->slices) != BASE_OK)
+    /* Excluding a range at an end of the set cannot add one. */
+    if (base_array_reserve((void **)&t->slices, &t->slice_cap, t->known.count + 1,
+                           sizeof *t->slices) != BASE_OK ||
+        (t->cmd->agreement && !list_omissions(t)) || t->known.count == 0)
         return t->cmd;
+
     struct model_range rest = fill_bounds(t->cmd->slices.ranges[0]), dead;
     struct base_reader in = base_reader(base_buf_view(&t->known.bytes));
     t->narrowed = *t->cmd;
@@ -136,8 +192,8 @@ static bool set_end(struct lsmi_dead_tracker *t, const struct model_item *item)
     const bool reversed = t->cmd->reversed, is_dead = item->row.len == 0;
     return item->kind == MODEL_ITEM_END
                ? get_slice_bound(t, !reversed, &t->end)
-               : lsmi_position_set(&t->end, item->ckey,
-                                   reversed != is_dead ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
+               : model_position_set(&t->end, item->ckey,
+                                    reversed != is_dead ? MODEL_KEY_AFTER : MODEL_KEY_BEFORE);
 }
 
 /* Reports the gap between the last live row and `item`. */
@@ -149,7 +205,7 @@ static void report_gap(struct lsmi_dead_tracker *t, const struct model_item *ite
     lsmi_dead_watch_report_dead(&t->watch,
                                 t->cmd->reversed ? (struct model_range){end, start}
                                                  : (struct model_range){start, end},
-                                get_dead_from_s(t));
+                                get_dead_from_s(t), 0);
 }
 
 /* Ends the collection, and reports its keys as the live rows from the start of the slice up to
@@ -171,7 +227,7 @@ static void collect_key(struct lsmi_dead_tracker *t, struct base_slice ckey)
 {
     if (t->keys.len + ckey.len >= lsmi_dead_watch_get_keys_max(&t->watch) ||
         base_buf_put_bytes(&t->keys, ckey) != BASE_OK)
-        report_keys(t, lsmi_position_set(&t->end, ckey, MODEL_KEY_BEFORE));
+        report_keys(t, model_position_set(&t->end, ckey, MODEL_KEY_BEFORE));
 }
 
 void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_item *item)
@@ -192,8 +248,8 @@ void lsmi_dead_tracker_observe(struct lsmi_dead_tracker *t, const struct model_i
 
     t->dropped.count = 0;
     t->has_row = true;
-    if (is_end || !lsmi_position_set(&t->gap_start, item->ckey,
-                                     t->cmd->reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
+    if (is_end || !model_position_set(&t->gap_start, item->ckey,
+                                      t->cmd->reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
         lsmi_dead_tracker_end(t);
 }
 
@@ -226,6 +282,6 @@ void lsmi_dead_tracker_observe_batch(struct lsmi_dead_tracker *t, const struct m
 
     const struct base_slice last =
         get_batch_key(t, batch, block && reversed ? batch->begin : batch->end - 1);
-    if (!lsmi_position_set(&t->gap_start, last, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
+    if (!model_position_set(&t->gap_start, last, reversed ? MODEL_KEY_BEFORE : MODEL_KEY_AFTER))
         lsmi_dead_tracker_end(t);
 }

@@ -1,6 +1,7 @@
 /* The use of the cache of dead ranges (cache.h) by one read of the live rows of a partition. The
  * tracker removes the known ranges from the read's slices, and reports the ranges that the read
- * finds. It keeps its memory from one read to the next, and is not thread-safe. */
+ * finds. A read with cmd->agreement uses only the agreed ranges, and reports one only when its
+ * reader says so. The tracker keeps its memory from one read to the next, and is not thread-safe. */
 #ifndef LSM_DEAD_RANGES_TRACKER_H
 #define LSM_DEAD_RANGES_TRACKER_H
 
@@ -16,8 +17,9 @@ struct lsmi_dead_tracker {
     const struct model_read *cmd;
     struct lsmi_dead_watch watch;
     struct lsmi_range_set known; /* the dead ranges when the read began */
-    struct model_read narrowed;  /* `cmd` without those ranges */
-    struct model_range *slices;  /* storage for narrowed.slices */
+    struct lsmi_range_set scratch;
+    struct model_read narrowed; /* `cmd` without those ranges */
+    struct model_range *slices; /* storage for narrowed.slices */
     size_t slice_cap;
     /* The position after the last live row in reading order, or the start of the slice. */
     struct base_buf gap_start;
@@ -33,7 +35,7 @@ struct lsmi_dead_tracker {
 void lsmi_dead_tracker_init(struct lsmi_dead_tracker *t);
 void lsmi_dead_tracker_fini(struct lsmi_dead_tracker *t);
 
-/* Starts tracking a read of live rows, unless tracking cannot help it. `cmd` is borrowed until
+/* Starts tracking a read, unless tracking cannot help it. `cmd` is borrowed until
  * lsmi_dead_tracker_end(). Returns whether the caller should call lsmi_dead_tracker_watch(). */
 bool lsmi_dead_tracker_begin(struct lsmi_dead_tracker *t, struct lsmi_dead_cache *cache,
                              const struct model_read *cmd);

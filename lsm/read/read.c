@@ -398,7 +398,7 @@ static int clip_at_fence(struct lsmi_read *s, const struct model_read **cmd, boo
     return BASE_OK;
 }
 
-/* Lets a read of live rows use and extend the table's dead ranges, and returns the command for the
+/* Lets a read use and extend the table's dead ranges, and returns the command for the
  * store's sources. */
 static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm_table *table,
                                                  const struct model_read *cmd,
@@ -407,7 +407,7 @@ static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm
 {
     struct lsmi_dead_tracker *tracker = &s->tracker;
     struct model_range uncommitted = {{0}, {0}};
-    s->options.dropped = &tracker->dropped;
+    s->options.dropped = cmd->agreement ? &cmd->agreement->dropped : &tracker->dropped;
     if (!lsmi_dead_tracker_begin(tracker, s->store->dead_ranges, cmd) || extra_count > 1 ||
         (extra_count && !lsmi_overlay_get_row_span(extra[0], cmd->pkey, &uncommitted)))
         return cmd;
@@ -524,10 +524,11 @@ static inline int open_rows(struct lsmi_read *s, struct lsmi_desc *indexed,
 
     /* An incremental repair omits the SSTables that are already repaired. A read of live rows omits
      * the ranges that are known to have none, unless it counts tombstones: the count must not
-     * depend on what earlier reads have found. */
+     * depend on what earlier reads have found. A replica may omit those that a quorum knows. */
     if (BASE_UNLIKELY(cmd->unrepaired_s != 0))
         s->repair_state = lsmi_repair_state_acquire(s->table);
-    else if (s->is_latest_version && !s->options.keep_tombstones && !cmd->tombstones)
+    else if (s->is_latest_version &&
+             (cmd->agreement || (!s->options.keep_tombstones && !cmd->tombstones)))
         cmd = skip_dead_ranges(s, s->table, cmd, extra, extra_count);
 
     for (size_t i = 0; i < extra_count; i++)

@@ -60,6 +60,7 @@ struct lsmi_sst_cursor {
     struct lsmi_block *static_block;  /* holds the partition's static row; pinned */
     size_t slice;                     /* index into the command's slices */
     enum lsmi_slice_phase phase;
+    struct base_slice skipped_to; /* replaces the near bound when the slice is entered; or empty */
     bool
         /* `data` is the block that the index gives for the slice's start bound */
         is_at_start_block;

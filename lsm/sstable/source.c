@@ -224,10 +224,9 @@ static int cross_block_boundary(struct lsmi_sst_cursor *c, bool *crossed, struct
 }
 
 /* Moves to the block that contains the slice's near bound and positions `row` there. */
-static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
+static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_slice near, struct base_err *err)
 {
     bool reversed = c->cmd->reversed, crossed;
-    struct base_slice near = reversed ? current_slice(c)->hi : current_slice(c)->lo;
     for (;;) {
         if (near.len)
             c->row = lsmi_block_find_row(c->data, &c->head, near, reversed);
@@ -264,18 +263,21 @@ static int seek_slice_start(struct lsmi_sst_cursor *c, struct base_err *err)
 static int enter_slice(struct lsmi_sst_cursor *c, struct model_item *out, bool *emitted,
                        struct base_err *err)
 {
-    const struct model_range *slice = current_slice(c);
-    bool reversed = c->cmd->reversed;
-    struct base_slice near = reversed ? slice->hi : slice->lo;
+    struct model_range slice = *current_slice(c);
+    const bool reversed = c->cmd->reversed;
+    if (BASE_UNLIKELY(c->skipped_to.len))
+        *(reversed ? &slice.hi : &slice.lo) = c->skipped_to;
+    const struct base_slice near = reversed ? slice.hi : slice.lo;
+    c->skipped_to.len = 0;
     *emitted = false;
 
-    int width = slice->lo.len && slice->hi.len ? base_slice_compare(slice->hi, slice->lo) : 1;
-    if (width < 0 || (width == 0 && slice->lo.data[slice->lo.len - 1] != MODEL_KEY_AT)) {
+    int width = slice.lo.len && slice.hi.len ? base_slice_compare(slice.hi, slice.lo) : 1;
+    if (width < 0 || (width == 0 && slice.lo.data[slice.lo.len - 1] != MODEL_KEY_AT)) {
         next_slice(c); /* the slice is empty */
         return BASE_OK;
     }
 
-    BASE_TRY(seek_slice_start(c, err));
+    BASE_TRY(seek_slice_start(c, near, err));
     c->phase = LSMI_SLICE_ROWS;
     if (near.len == 0)
         return BASE_OK;
@@ -378,6 +380,20 @@ static int source_next(struct model_source *src, struct model_item *out, struct 
     return c->failed ? fail_after_earlier_error(c, err) : BASE_OK;
 }
 
+/* A scan does not skip, because source_gather() needs the partition's last block. */
+static bool source_skip_covered(struct model_source *src, int64_t deleted_ts,
+                                struct base_slice position)
+{
+    struct lsmi_sst_cursor *c = to_sst_source(src)->cursor;
+    if (!c->cmd->pkey.len || c->sst->info.ts_max >= deleted_ts)
+        return false;
+
+    c->phase = position.len ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
+    c->skipped_to = position;
+    c->is_at_start_block = false;
+    return true;
+}
+
 /* Returns the next rows of the slice as a batch if they are in a columnar block. Such a block has
  * no markers, so `open` does not change. */
 static int source_batch(struct model_source *src, const struct model_batch_limits *limits,
@@ -440,6 +456,7 @@ static inline int open_partition(struct lsmi_sst_cursor *c, uint32_t part,
     BASE_TRY(select_partition(c, part, err));
     c->state = LSMI_SST_PARTITION;
     c->open = MODEL_DELETION_NONE;
+    c->skipped_to.len = 0;
     c->phase = c->cmd->slices.count ? LSMI_SLICE_ENTER : LSMI_SLICE_NONE;
     c->slice = c->cmd->reversed && c->cmd->slices.count ? c->cmd->slices.count - 1 : 0;
 
@@ -692,7 +709,8 @@ static const struct model_source_ops source_ops = {.partition = source_partition
                                                    .next = source_next,
                                                    .close = source_close,
                                                    .gather = source_gather,
-                                                   .batch = source_batch};
+                                                   .batch = source_batch,
+                                                   .skip_covered = source_skip_covered};
 static int init_source(struct lsmi_sst_source *src, struct lsm_sstable *sst,
                        const struct model_read *cmd, bool scan, struct base_err *err)
 {

@@ -141,11 +141,12 @@ static void put_options(const struct model_command *r, struct base_buf *out)
                         (r->signature.len ? OPTION_SIGNATURE : 0) |
                         (r->has_content_digest ? OPTION_CONTENT_DIGEST : 0) |
                         (r->rank.count ? OPTION_RANK : 0) | (int)r->blocks << OPTION_BLOCKS_SHIFT;
+    const bool has_options = options || r->agreement.scope;
 
-    if (!r->cmd.unrepaired_s && !r->skip_paxos_wait && !options)
+    if (!r->cmd.unrepaired_s && !r->skip_paxos_wait && !has_options)
         return;
     base_buf_add_varint(out, base_zigzag(r->cmd.unrepaired_s));
-    if (!options)
+    if (!has_options)
         return;
 
     base_buf_add_u8(out, (uint8_t)(options | (r->skip_paxos_wait ? OPTION_SKIP_PAXOS_WAIT : 0)));
@@ -158,6 +159,11 @@ static void put_options(const struct model_command *r, struct base_buf *out)
     }
     if (r->rank.count)
         put_rank(&r->rank, r->is_survey, out);
+    if (r->agreement.scope) {
+        base_buf_add_varint(out, r->agreement.scope);
+        base_buf_add_bytes(out, r->agreement.upto);
+        base_buf_add_varint(out, r->agreement.gap_hash);
+    }
 }
 
 int model_command_encode(const struct model_command *r, struct base_buf *out)
@@ -401,6 +407,15 @@ static int get_rank(struct base_reader *in, struct base_arena *arena, struct mod
     return flags < RANK_NEAREST ? BASE_OK : BASE_E_CORRUPT;
 }
 
+static bool get_agreement(struct base_reader *in, struct model_command *out)
+{
+    struct model_agreement *a = &out->agreement;
+    return base_get_varint(in, &a->scope) && base_get_bytes(in, &a->upto) &&
+           base_get_varint(in, &a->gap_hash) && a->scope && model_position_is_valid(a->upto) &&
+           out->cmd.pkey.len && out->cmd.slices.count == 1 && !out->cmd.unrepaired_s &&
+           !(a->gap_hash && (out->blocks || out->after_pkey.len));
+}
+
 /* Decodes the optional fields at the end of the command. */
 static int get_options(struct base_reader *in, struct base_arena *arena, struct model_command *out)
 {
@@ -425,7 +440,7 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
 
     const int blocks = (options & ~(OPTION_RANK | OPTION_SIGNATURE)) >> OPTION_BLOCKS_SHIFT;
     if ((unrepaired && options != OPTION_SIGNATURE) || blocks > MODEL_PAGE_BLOCKS_ANY ||
-        !(options & ~OPTION_SKIP_PAXOS_WAIT))
+        (!(options & ~OPTION_SKIP_PAXOS_WAIT) && !base_reader_left(in)))
         return BASE_E_CORRUPT;
     out->blocks = (enum model_page_blocks)blocks;
     if (out->has_content_digest && (!out->blocks || out->by_index || out->subrange_digests))
@@ -437,6 +452,8 @@ static int get_options(struct base_reader *in, struct base_arena *arena, struct 
         BASE_TRY(get_columns(in, arena, &out->cmd));
     if (options & OPTION_RANK)
         BASE_TRY(get_rank(in, arena, out));
+    if (base_reader_left(in) && !get_agreement(in, out))
+        return BASE_E_CORRUPT;
     return base_reader_left(in) ? BASE_E_CORRUPT : BASE_OK;
 }
 

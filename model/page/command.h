@@ -54,6 +54,9 @@ struct model_command {
     /* If this is not empty, the page may be returned as a delta against the page with this
      * signature (delta.h). It requires message version 9. */
     struct base_slice signature;
+    /* Its scope, position and hash are sent unless the scope is 0. That requires message version
+     * 10, one partition and one slice. A page is then followed by its omissions. */
+    struct model_agreement agreement;
 };
 /* Returns the blocks that suit the reader of request->cmd, which reads `table`, and pages within
  * request->limits. The caller must not use the result if it merges pages or compares their

@@ -127,7 +127,7 @@ struct validator {
     /* the last partition key, and the last clustering key in that partition */
     struct base_slice pkey, ckey;
     struct model_deletion open; /* the range tombstone that is open at the last position */
-    uint64_t block_rows;
+    uint64_t block_rows, item_count;
 };
 
 /* Returns whether the current partition, if any, may end here: it is not empty and has no open
@@ -281,6 +281,7 @@ int model_page_validate(struct base_slice page, bool reversed, bool allows_block
         if (record.tag == MODEL_PAGE_ROW || record.tag == MODEL_PAGE_MARKER) {
             if (!check_item(&c, &record))
                 return BASE_E_CORRUPT;
+            c.item_count++;
             if (base_reader_left(&in) && *in.next == MODEL_PAGE_PARTITION && can_end_partition(&c))
                 pass_plain_partitions(&c, &in);
         } else if (record.tag == MODEL_PAGE_PARTITION) {
@@ -291,9 +292,15 @@ int model_page_validate(struct base_slice page, bool reversed, bool allows_block
         } else {
             if (!check_end(&c, &record) || base_reader_left(&in))
                 return BASE_E_CORRUPT;
-            *end = (struct model_page_end){
-                record.tag == MODEL_PAGE_MORE, record.pkey, record.ckey, record.rows,
-                record.partition_rows,         c.pkey,      at,          c.block_rows};
+            *end = (struct model_page_end){record.tag == MODEL_PAGE_MORE,
+                                           record.pkey,
+                                           record.ckey,
+                                           record.rows,
+                                           record.partition_rows,
+                                           c.pkey,
+                                           at,
+                                           c.block_rows,
+                                           c.item_count};
             return BASE_OK;
         }
     }

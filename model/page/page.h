@@ -67,6 +67,8 @@ struct model_page_end {
      * concatenated into the body of one page. */
     size_t body_len;
     uint64_t block_rows; /* rows in columnar blocks; set by model_page_validate() */
+    /* In the page of one partition, its other rows and its markers. Set like `block_rows`. */
+    uint64_t item_count;
 };
 
 /* Whether a writer computes a content digest, and what it then writes. */
@@ -161,6 +163,12 @@ BASE_MUST int model_page_add(struct model_page_writer *w, struct model_source *s
  * writer's own end position and must not precede the last position written. */
 BASE_MUST int model_page_finish(struct model_page_writer *w, const struct model_page_end *end,
                                 struct base_err *err);
+/* Returns the clustering key at which a limit has ended the unfinished page, or an empty slice. It
+ * is valid until the page is finished. */
+static inline struct base_slice model_page_get_limited_end(const struct model_page_writer *w)
+{
+    return w->ended ? base_slice(w->out->data + w->ckey_at, w->ckey_len) : (struct base_slice){0};
+}
 /* Frees the writer's resources and removes the unfinished page from the output buffer. */
 void model_page_abandon(struct model_page_writer *w);
 /* Writes a complete page from one source, for a reader that cannot ask for another page. Rows of 4

@@ -110,6 +110,11 @@ struct model_source_ops {
      * consumes nothing. NULL if the source has no batches. */
     int (*batch)(struct model_source *src, const struct model_batch_limits *limits,
                  struct model_batch *out, struct base_err *err);
+    /* May be called after next() has returned a row that a deletion with the timestamp `deleted_ts`
+     * covers up to `position`, or to the end of the partition if that is empty. Returns true if
+     * the source has only older data, and so continues there as if its slice began there. It
+     * borrows `position` until the next item. NULL if the source cannot skip. */
+    bool (*skip_covered)(struct model_source *src, int64_t deleted_ts, struct base_slice position);
     /* The next two operations may be NULL. They are only for the reads that model/row/span.h names,
      * and leave the source between partitions.
      *

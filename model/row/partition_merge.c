@@ -471,6 +471,27 @@ static int advance_group(struct model_partition_merge *m, struct model_item *out
     return BASE_OK;
 }
 
+/* Lets the inputs of the dropped row `ckey` skip what the covering deletion hides. A range deletion
+ * lasts at least until the next item of the input that has opened it. */
+static void skip_covered_rows(struct model_partition_merge *m, struct base_slice ckey)
+{
+    struct base_slice position = {0};
+    if (!model_deletion_equal(m->covering, m->partition_deletion)) {
+        struct model_merge_input **owner = m->active;
+        while (!model_deletion_equal((*owner)->open, m->covering))
+            owner++;
+        position = (*owner)->item.ckey;
+        if (!precedes(m, ckey, position))
+            return;
+    }
+
+    for (size_t i = 0; i < m->group_count; i++) {
+        struct model_source *src = m->group[i]->src;
+        if (src->ops->skip_covered && src->ops->skip_covered(src, m->covering.ts, position))
+            m->group[i]->open = MODEL_DELETION_NONE;
+    }
+}
+
 /* Returns the next item of a partition that several inputs have. */
 static int next_merged(struct model_partition_merge *m, struct model_item *out,
                        struct base_err *err)
@@ -509,6 +530,8 @@ static int next_merged(struct model_partition_merge *m, struct model_item *out,
         int rc = resolve_row(m, m->versions, n, m->covering, &m->rows_scratch, &out->row);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, report_row_error(m, rc, err), out);
+        if (!out->row.len && !model_deletion_is_none(m->covering))
+            skip_covered_rows(m, out->ckey);
         if (out->row.len || m->options.keep_empty)
             return BASE_OK;
         BASE_TRY(pass_dead_row(m, ++dead_run, out, err));

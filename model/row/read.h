@@ -74,6 +74,22 @@ struct model_filter {
     uint8_t analysis;
 };
 
+/* The terms on which a store may omit dead ranges from a read that keeps tombstones, because a
+ * quorum of replicas has agreed on them (model/page/gaps.h). A store need not omit anything. */
+struct model_agreement {
+    uint64_t scope;         /* identifies the quorums; not 0. Other scopes' ranges do not apply. */
+    struct base_slice upto; /* nothing is omitted after this position in reading order */
+    /* If this is not 0, it is the hash that a quorum has for the read's slice, which is a gap. */
+    uint64_t gap_hash;
+    /* The store appends its omissions here when it opens the read. */
+    struct base_buf *omissions;
+    struct model_dropped dropped; /* what the store's merge has passed without returning it */
+    /* If there is a `gap_hash`, the store may set these. While the source is open, calling `agree`
+     * records that the slice is dead and that its tombstones are on a quorum. */
+    void (*agree)(void *ctx);
+    void *ctx;
+};
+
 struct model_read {
     struct base_uuid table_id;
     uint64_t epoch; /* epoch of the schema and placements used to build the command */
@@ -137,6 +153,8 @@ struct model_read {
     int64_t unrepaired_s;
     /* If not NULL, the reader needs only the first rows in some order (model/row/rank.h). */
     const struct model_rank_limit *rank;
+    /* Set only by a replica, and then only for one partition. May be NULL. */
+    struct model_agreement *agreement;
 };
 /* Returns whether a page for `cmd` includes tombstones. With filters it has only matching rows. */
 static inline bool model_read_needs_tombstones(const struct model_read *cmd)

@@ -430,3 +430,17 @@ bool model_key_contains_decimal(const struct model_type *type)
         found = model_key_contains_decimal(type->params[i]);
     return found;
 }
+
+/* Positions. */
+
+const struct base_slice model_position_first = {(const uint8_t *)"\x00", 1};
+const struct base_slice model_position_last = {(const uint8_t *)"\xff", 1};
+
+bool model_position_set(struct base_buf *out, struct base_slice key, uint8_t side)
+{
+    if (base_buf_set(out, key) != BASE_OK)
+        return false;
+    if (out->data[out->len - 1] == MODEL_KEY_AT)
+        out->data[out->len - 1] = side;
+    return true;
+}

@@ -110,6 +110,19 @@ static inline bool model_ckey_is_valid(struct base_slice ckey, bool is_row)
     const uint8_t end = ckey.data[ckey.len - 1];
     return is_row ? end == MODEL_KEY_AT : end == MODEL_KEY_BEFORE || end == MODEL_KEY_AFTER;
 }
+/* A position is a ckey that lies between rows, or one of these two, which lie before and after all
+ * rows. Positions compare with memcmp. */
+extern const struct base_slice model_position_first, model_position_last;
+static inline bool model_position_is_valid(struct base_slice position)
+{
+    return model_ckey_is_valid(position, false) ||
+           base_slice_equal(position, model_position_first) ||
+           base_slice_equal(position, model_position_last);
+}
+/* Replaces the contents of `out` with `key`, which is not empty. If that is the key of a row, the
+ * result is the position on one `side` of the row, MODEL_KEY_BEFORE or MODEL_KEY_AFTER. Returns
+ * false if `out` cannot grow. */
+BASE_MUST bool model_position_set(struct base_buf *out, struct base_slice key, uint8_t side);
 /* Replaces the contents of `out` with a partition key followed by a clustering key. */
 BASE_MUST static inline int model_row_key_set(struct base_buf *out, struct base_slice pkey,
                                               struct base_slice ckey)

@@ -27,6 +27,7 @@
 #include <stdio.h>
 
 const struct repl_feature_info repl_features[REPL_FEATURE_COUNT] = {
+    [REPL_FEATURE_AGREED_GAPS] = {"agreed dead ranges", 10},
     [REPL_FEATURE_WIDE_STATES] = {"reports of stalled hints", 10},
     [REPL_FEATURE_SLOW_LINKS] = {"heartbeats of proposers", 10},
     [REPL_FEATURE_LOSS_COUNTS] = {"copies after the loss of replicas", 9},

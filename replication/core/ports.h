@@ -324,6 +324,7 @@ struct repl_meta_ops {
 /* Features added after the oldest supported release. Each may be used only once all members support
  * it (features.c). */
 enum repl_feature {
+    REPL_FEATURE_AGREED_GAPS, /* model/page/gaps.h */
     REPL_FEATURE_WIDE_STATES, /* the gossip of degraded states above 31 */
     REPL_FEATURE_SLOW_LINKS,  /* heartbeats of proposers, and offers in place of reply pieces */
     REPL_FEATURE_LOSS_COUNTS, /* invariant 7 of ring/moves.c, which tests the version itself */
@@ -401,6 +402,7 @@ struct repl_config {
     size_t view_updates_size_max;  /* limit on one piece of view updates; default 32 MiB */
     size_t batchlog_entries_max;   /* soft limit on the local batchlog; default 262,144 */
     uint64_t page_size_bytes;      /* size of a replica's response; default 1 MiB */
+    uint64_t gap_items_min;        /* dead items on which replicas agree; default 32 */
     uint64_t stream_bytes_s;       /* outbound streaming; default 24 MiB/s; 0 is unlimited */
     uint64_t repair_interval_ns;   /* auto repair; default 3 days; 0 disables it */
     uint64_t repair_bytes_s;       /* auto repair rate; default 16 MiB/s; 0 is unlimited */

@@ -325,6 +325,7 @@ static void start_partition_fetch(struct read_state *s)
     f->request.cmd.live_only &= !repli_fetch_compares(f);
     repli_rank_prepare_fetch(f, s->rank_count);
     repli_choose_page_form(f);
+    repli_agreement_prepare_fetch(f, read);
 
     f->index_choice = s->index_choice;
     f->deadline_ns = s->deadline_ns;

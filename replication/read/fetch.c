@@ -12,6 +12,7 @@
  *   without the filter (by_index.c).
  * - FULL follows a mismatch. It requests the page from the replicas that sent a digest, and merges
  *   the pages up to the smallest end.
+ *   If the pages omit different dead ranges, it requests all of them again (agreement.c).
  * - REPAIR sends each replica what it lacks. Once all have acknowledged, the merged page is the
  *   result.
  *
@@ -35,6 +36,7 @@
  *  4. fetch_step() loops instead of recursing. A synchronous response from the local replica is
  *     handled in the next iteration. */
 #include "base/log.h"
+#include "model/page/gaps.h"
 #include "model/schema/database.h"
 #include "model/schema/tombstone_gc.h"
 #include "model/type/key.h"
@@ -167,6 +169,8 @@ static bool is_page_in_bounds(const struct repli_fetch *f, const struct model_pa
 static int accept_page(struct repli_contact *c)
 {
     const struct model_command *request = &c->fetch->request;
+    if (request->agreement.scope)
+        BASE_TRY(repli_agreement_take_omissions(c));
     if (request->signature.len)
         BASE_TRY(model_page_apply_delta(&c->fetch->basis, &c->page));
 
@@ -176,7 +180,12 @@ static int accept_page(struct repli_contact *c)
             return BASE_E_CORRUPT;
         c->page.len -= sizeof c->digest;
         memcpy(c->digest, c->page.data + c->page.len, sizeof c->digest);
+    } else if (c->omissions.len) {
+        model_page_digest(base_buf_view(&c->page), c->digest);
+        c->has_digest = true;
     }
+    model_omissions_add_to_digest(base_buf_view(&c->omissions), c->digest);
+
     BASE_TRY(model_page_validate(base_buf_view(&c->page), request->cmd.reversed,
                                  request->blocks != MODEL_PAGE_BLOCKS_NONE, &c->end));
     return is_page_in_bounds(c->fetch, &c->end) ? BASE_OK : BASE_E_CORRUPT;
@@ -443,6 +452,8 @@ static void finish_with_page(struct repli_fetch *f, struct base_buf *from,
     *from = swap;
     f->end = end;
     repli_record_page_form(f);
+    if (f->request.agreement.scope)
+        repli_agreement_propose(f);
     finish(f, BASE_OK);
 }
 
@@ -916,6 +927,8 @@ static void step_requests(struct repli_fetch *f)
             begin_read_by_keys(f);
         else if (f->compare)
             finish_with_merge(f, true);
+        else if (f->request.agreement.scope && repli_agreement_restrict(f))
+            request_pages(f, true, false);
         else
             begin_repair(f);
         return;
@@ -1044,6 +1057,7 @@ void repli_fetch_start(struct repli_fetch *f)
     f->repaired = f->repaired_bytes = f->mismatched_bytes = f->skipped_tombstones = 0;
     f->data_present = f->differed = f->by_row_keys = f->lacks_memory = false;
     f->overlaps_repair = false;
+    f->dropped_count = 0;
     f->timer.fired = on_deadline;
     f->speculation.fired = on_speculation_timer;
     f->next_member = 0;

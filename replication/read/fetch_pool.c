@@ -39,6 +39,7 @@ struct repli_contact *repli_contact_acquire(struct repl *repl)
     if (c) {
         base_buf_init(&c->page, REPLI_BODY_SIZE_MAX);
         base_buf_init(&c->repair, REPLI_BODY_SIZE_MAX);
+        base_buf_init(&c->omissions, REPLI_FRAME_SIZE_MAX);
     }
     return c;
 }
@@ -66,6 +67,7 @@ void repli_fetch_release_contacts(struct repli_fetch *f)
         repli_contact_cancel(repl, c);
         reset_idle_buf(&c->page);
         reset_idle_buf(&c->repair);
+        reset_idle_buf(&c->omissions);
         c->next = repl->reads->contacts;
         repl->reads->contacts = c;
     }
@@ -91,6 +93,7 @@ struct repli_fetch *repli_fetch_acquire(struct repl *repl)
     base_buf_init(&f->merged, REPLI_BODY_SIZE_MAX);
     base_buf_init(&f->body, REPLI_FRAME_SIZE_MAX);
     base_buf_init(&f->horizon, REPLI_FRAME_SIZE_MAX);
+    base_buf_init(&f->agreed_upto, MODEL_CKEY_LEN_MAX);
     base_buf_init(&f->row_keys, REPLI_FRAME_SIZE_MAX / 2);
     base_buf_init(&f->row_keys_end.keys, REPLI_FRAME_SIZE_MAX);
     return f;
@@ -146,6 +149,7 @@ void repli_read_pools_free(struct repl *repl)
         reads->replica_reads = r->next;
         base_arena_fini(&r->arena);
         base_buf_fini(&r->page);
+        base_buf_fini(&r->omissions);
         free(r);
     }
 
@@ -156,6 +160,7 @@ void repli_read_pools_free(struct repl *repl)
         base_buf_fini(&f->merged);
         base_buf_fini(&f->body);
         base_buf_fini(&f->horizon);
+        base_buf_fini(&f->agreed_upto);
         base_buf_fini(&f->row_keys);
         base_buf_fini(&f->row_keys_end.keys);
         free(f->members);
@@ -169,6 +174,7 @@ void repli_read_pools_free(struct repl *repl)
         reads->contacts = c->next;
         base_buf_fini(&c->page);
         base_buf_fini(&c->repair);
+        base_buf_fini(&c->omissions);
         free(c);
     }
 }

@@ -9,6 +9,7 @@
  * - read_repair.c: merging pages that differ, and computing what each replica lacks
  * - refetch.c: restoring a fenced range of this replica from the other replicas
  * - replica.c: the replica side of a read
+ * - agreement.c: the dead ranges that the replicas of a quorum omit from their pages
  * - by_index.c: choosing the filters that replicas evaluate, and collecting the matching keys
  * - by_rank.c: sending rank limits, and checking that stale replicas have not hidden rows
  * - survey.c, survey_rank.c: reading many ranges with one request to each node (survey.h)
@@ -67,6 +68,7 @@ struct repli_replica_read {
     struct model_page_writer writer;
     bool writing; /* `writer` has an unfinished page */
     struct base_buf page;
+    struct base_buf omissions;             /* storage for request.agreement */
     uint8_t digest[MODEL_PAGE_DIGEST_LEN]; /* the page's digest, if requested */
     uint64_t *counts;                      /* index match counts, if requested instead of a page */
     int rc;
@@ -116,6 +118,7 @@ struct repli_contact {
     bool has_page, has_digest;
     struct base_buf page;
     struct model_page_end end;
+    struct base_buf omissions; /* of `page` (model/page/gaps.h) */
     uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     struct base_buf repair; /* encoded mutations that the replica lacks */
     size_t repair_count;    /* mutations in `repair` that are not acknowledged yet */
@@ -229,6 +232,9 @@ struct repli_fetch {
     const struct ring_move *move;
     bool covers_by_dc, is_local;
     uint64_t skipped_tombstones; /* that the replica left out of a `live_only` page */
+    /* The most rows and markers that a replica has passed for a page without returning them. */
+    uint64_t dropped_count;
+    struct base_buf agreed_upto; /* storage for request.agreement.upto */
 };
 /* Returns whether the result may have to be compared with, or merged from, several responses. */
 static inline bool repli_fetch_compares(const struct repli_fetch *fetch)
@@ -318,6 +324,26 @@ uint64_t repli_get_speculation_delay_ns(const struct repl *repl, struct base_sli
 void repli_choose_page_form(struct repli_fetch *fetch);
 /* Records the result of a successful fetch for the choice of its next page's form. */
 void repli_record_page_form(struct repli_fetch *fetch);
+
+/* Agreed dead ranges (agreement.c). */
+
+/* Lets the replicas of a planned fetch of one partition omit agreed ranges, if that cannot change
+ * what the reader of `read` sees. */
+void repli_agreement_prepare_fetch(struct repli_fetch *f, const struct repl_read *read);
+/* Moves the omissions at the end of a response from c->page to c->omissions. Fails with CORRUPT or
+ * NOMEM. */
+BASE_MUST int repli_agreement_take_omissions(struct repli_contact *c);
+/* Returns false if the contacts' pages can be merged, because they omit the same ranges. Otherwise
+ * it changes the request so that they will, and all pages must be requested again. */
+bool repli_agreement_restrict(struct repli_fetch *f);
+/* Tells the replicas of the largest gap in the result of a fetch, if skipping it would pay. The
+ * fetch has its `page` and `end`, and still has its contacts. Nothing waits for the replicas. */
+void repli_agreement_propose(struct repli_fetch *f);
+/* Agrees on the gap that a request proposes, if the replica's finished page is that gap. The store's
+ * source must still be open. */
+void repli_agreement_check_gap(struct repli_replica_read *r);
+/* Adds the replica's omissions to its response. Fails with NOMEM or LIMIT. */
+BASE_MUST int repli_agreement_put_omissions(struct repli_replica_read *r);
 
 /* Selects the filters that the replicas evaluate (by_index.c). Sets `request.by_index` and
  * `request.index`, and raises the page's row limit if filters remain for the consumer. Returns

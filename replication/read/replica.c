@@ -20,6 +20,7 @@
  *     tries another replica, or waits if it needs this one.
  *  7. After a detected rollback, a READ or COPY fails with CONDITION. The coordinator thus learns
  *     that this replica may have lost writes, and repeats the request as READ_OUTDATED. */
+#include "model/page/gaps.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "replication/core/fences.h"
@@ -51,6 +52,7 @@ static struct repli_replica_read *read_new(struct repl *repl)
     r->repl = repl;
     base_arena_init(&r->arena);
     base_buf_init(&r->page, REPLI_BODY_SIZE_MAX);
+    base_buf_init(&r->omissions, REPLI_FRAME_SIZE_MAX);
     return r;
 }
 
@@ -64,6 +66,7 @@ void repli_replica_read_release(struct repl *repl, struct repli_replica_read *r)
     model_schema_release(r->schema);
     r->schema = NULL;
     base_arena_reset(&r->arena);
+    base_buf_reset(&r->omissions);
     base_buf_reset(&r->page);
     base_buf_free_if_large(&r->page, KEEP_BYTES_MAX);
     r->next = repl->reads->replica_reads;
@@ -200,14 +203,27 @@ static int end_page(struct repli_replica_read *r, const struct model_filtered *s
         end.pkey = base_buf_view(&stopped->pkey);
         end.ckey = base_buf_view(&stopped->ckey);
     }
+    if (r->omissions.len) {
+        const struct model_page_end reached = {.ckey = model_page_get_limited_end(&r->writer)};
+        r->omissions.len =
+            model_omissions_take(base_buf_view(&r->omissions), &reached, r->request.cmd.reversed)
+                .len;
+    }
+
     r->writing = false;
     BASE_TRY(model_page_finish(&r->writer, stopped ? &end : NULL, err));
+    if (r->request.agreement.gap_hash)
+        repli_agreement_check_gap(r);
+
     if (r->writer.hashing == MODEL_PAGE_HASHING_ONLY)
         memcpy(r->digest, r->page.data, sizeof r->digest);
     else if (r->request.digest)
         model_page_digest(base_buf_view(&r->page), r->digest);
     else if (r->request.signature.len && !r->request.subrange_digests)
         model_page_encode_delta(&r->page, r->request.signature);
+
+    if (r->request.agreement.scope)
+        return base_err_explain(err, repli_agreement_put_omissions(r), "read");
     return r->request.subrange_digests ? write_subrange_digests(r, err) : BASE_OK;
 }
 
@@ -482,6 +498,12 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     if (request->count) {
         r->counts = base_arena_zalloc(&r->arena, request->index_count * sizeof *r->counts);
         return r->counts ? BASE_OK : base_err_no_memory(&r->err, "read");
+    }
+
+    if (request->agreement.scope && model_read_needs_tombstones(&request->cmd)) {
+        r->request.agreement.omissions = &r->omissions;
+        r->request.cmd.agreement = &r->request.agreement;
+        r->request.cmd.keeps_pins = request->agreement.gap_hash != 0; /* for `agree` */
     }
 
     r->has_partition = false;
