@@ -243,8 +243,8 @@ BASE_MUST int lsm_read(struct lsm_table *table, const struct model_read *cmd, bo
 BASE_MUST int lsm_index_estimate_rows(struct lsm_table *table, const struct model_read *cmd,
                                       uint64_t *counts, struct base_err *err);
 /* lsm_read_may_wait returns whether a read may block on the disk. It returns false only for a
- * read of a few named rows that memtables and cached blocks can serve, or of an index term that no
- * row has. The result is a hint for event loops. Never blocks. [loop] */
+ * read of a few named rows that memtables and cached blocks can serve, of an index term that no
+ * row has, or with `steps_max` of a partition whose Bloom filters are loaded. The result is a hint for event loops. Never blocks. [loop] */
 #define LSM_READ_INLINE_KEY_MAX 4096 /* reads with longer keys count as blocking */
 bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd);
 /* Returns whether queries have waited for the disk within the last second, so that more of them

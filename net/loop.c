@@ -15,7 +15,10 @@
  *    thread in net_loop_await(), which saves two context switches per wait. `holder` says who may
  *    run the loop, and `lock` orders each transfer.
  * 6. The runner takes the loop back when it is recalled, or when no borrower has run an iteration
- *    for LOAN_NS. An ordinary task recalls it, and so does a second waiting thread. */
+ *    for LOAN_NS. An ordinary task recalls it, and so does a second waiting thread.
+ * 7. A runner that may lend the loop sleeps on `idle_fd`, which only tells it that there are
+ *    events. A thread that has not waited recently can therefore take the loop and give it back
+ *    without waking the runner. It mutes the events meanwhile, and sets the runner's alarm. */
 #include "net/net_private.h"
 
 #include <errno.h>
@@ -24,6 +27,7 @@
 #include <stdatomic.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/timerfd.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -47,11 +51,13 @@ struct loan {
     bool is_requested; /* `borrower` waits for the end of the runner's iteration */
     bool is_recalled;
     bool is_runner_asleep; /* the runner waits without a timeout for a long loan to end */
+    bool is_runner_idle;   /* the runner sleeps on `idle_fd` */
     unsigned waiter_count; /* threads in net_loop_await() */
     uint64_t return_count; /* loans that have ended */
     uint64_t last_wait_ns; /* when a thread last left net_loop_await() */
     uint64_t shared_until_ns;
     pthread_cond_t changed;
+    int idle_fd, alarm_fd; /* an epoll set of the loop's own and of the timerfd; or both -1 */
 };
 
 struct net_loop {
@@ -67,9 +73,7 @@ struct net_loop {
     struct loan loan;
     struct epoll_event events[EVENTS_PER_ITERATION];
     int event_count, event_at; /* number of `events`, and the next one to dispatch */
-    /* epoll_pwait2 is unavailable, so timeouts have millisecond resolution. */
-    bool has_ms_timeouts_only;
-    uint64_t now_ns;  /* monotonic time at the start of this iteration */
+    uint64_t now_ns;           /* monotonic time at the start of this iteration */
     int accept_errno; /* the last failure of accept() for lack of resources, and its time */
     uint64_t accept_failed_ns;
 };
@@ -115,12 +119,22 @@ int net_loop_new(struct net_loop **out, struct base_err *err)
     pthread_condattr_destroy(&attr);
     pthread_mutex_init(&loop->lock, NULL);
 
+    loop->loan.idle_fd = loop->loan.alarm_fd = -1;
     loop->tasks_end = &loop->tasks;
     TAILQ_INIT(&loop->hooks);
     loop->now_ns = mono_now();
 
     *out = loop;
     return BASE_OK;
+}
+
+static void close_idle_set(struct loan *loan)
+{
+    if (loan->idle_fd >= 0)
+        close(loan->idle_fd);
+    if (loan->alarm_fd >= 0)
+        close(loan->alarm_fd);
+    loan->idle_fd = loan->alarm_fd = -1;
 }
 
 void net_loop_free(struct net_loop *loop)
@@ -132,6 +146,7 @@ void net_loop_free(struct net_loop *loop)
     BASE_ASSERT(TAILQ_EMPTY(&loop->hooks));
     pthread_cond_destroy(&loop->loan.changed);
     pthread_mutex_destroy(&loop->lock);
+    close_idle_set(&loop->loan);
     close(loop->epoll_fd);
     close(loop->wake_fd);
     free(loop);
@@ -150,12 +165,45 @@ void net_loop_stop(struct net_loop *loop)
     wake(loop);
 }
 
+/* Wakes an idle runner at the monotonic time `at_ns`, which is not 0, or never if that is
+ * UINT64_MAX. */
+static void set_alarm(const struct loan *loan, uint64_t at_ns)
+{
+    const struct itimerspec alarm = {.it_value = to_timespec(at_ns == UINT64_MAX ? 0 : at_ns)};
+    timerfd_settime(loan->alarm_fd, TFD_TIMER_ABSTIME, &alarm, NULL);
+}
+
+/* Decides whether the loop's events wake an idle runner. Changing an entry needs no memory. */
+static void set_muted(const struct net_loop *loop, bool is_muted)
+{
+    struct epoll_event event = {.events = is_muted ? 0 : EPOLLIN};
+    epoll_ctl(loop->loan.idle_fd, EPOLL_CTL_MOD, loop->epoll_fd, &event);
+}
+
+/* Takes the loop from an idle runner for a thread that will soon wait, unless that is in a series
+ * of waits or not alone (invariant 7). The caller holds the lock. */
+static void take_if_idle(struct net_loop *loop)
+{
+    struct loan *loan = &loop->loan;
+    if (!loan->is_runner_idle || loan->holder != HOLDER_RUNNER || loan->waiter_count)
+        return;
+    const uint64_t now_ns = mono_now();
+    if (now_ns <= loan->last_wait_ns + LOAN_NS)
+        return;
+
+    loan->holder = HOLDER_NOBODY;
+    set_muted(loop, true);
+    set_alarm(loan, now_ns + LOAN_NS);
+}
+
 /* Makes the runner take the loop back, if it is lent or about to be. The caller holds the lock. */
 static void recall(struct loan *loan)
 {
     if (loan->holder != HOLDER_RUNNER || loan->is_requested)
         loan->is_recalled = true;
-    if (loan->holder == HOLDER_NOBODY)
+    if (loan->holder == HOLDER_NOBODY && loan->is_runner_idle)
+        set_alarm(loan, 1);
+    else if (loan->holder == HOLDER_NOBODY)
         pthread_cond_broadcast(&loan->changed);
 }
 
@@ -165,7 +213,9 @@ static void post(struct net_loop *loop, struct net_task *task, bool is_awaited)
     pthread_mutex_lock(&loop->lock);
     *loop->tasks_end = task;
     loop->tasks_end = &task->next;
-    if (!is_awaited)
+    if (is_awaited)
+        take_if_idle(loop);
+    else
         recall(&loop->loan);
     const bool is_held = loop->loan.holder != HOLDER_NOBODY;
     pthread_mutex_unlock(&loop->lock);
@@ -274,31 +324,34 @@ static void run_hooks(struct net_loop *loop)
 
 /* Iterations. */
 
-/* Waits for events until the first timer is due or until the monotonic time `until_ns`, with
- * microsecond precision on Linux 5.11 and later. */
-static int wait_for_events(struct net_loop *loop, uint64_t until_ns)
+/* Returns the monotonic time at which a timer or a hook is due, or `until_ns` if that is earlier. */
+static uint64_t get_due_ns(const struct net_loop *loop, uint64_t until_ns)
 {
     const struct base_timer_entry *first = loop->timers.first;
-
     if (!TAILQ_EMPTY(&loop->hooks))
-        until_ns = 0;
-    else if (first && first->due_ns < until_ns)
-        until_ns = first->due_ns;
+        return 0;
+    return first && first->due_ns < until_ns ? first->due_ns : until_ns;
+}
+
+/* Waits for up to `count` events of an epoll set until the monotonic time `until_ns`, with
+ * microsecond precision on Linux 5.11 and later. */
+static int wait_for_events(int epoll_fd, struct epoll_event *events, int count, uint64_t until_ns)
+{
+    static atomic_bool has_ms_timeouts_only;
     const uint64_t now = mono_now(), wait_ns = until_ns > now ? until_ns - now : 0;
     const bool has_no_timeout = until_ns == UINT64_MAX;
 
     /* Fall back on epoll_wait() permanently if the kernel lacks or forbids epoll_pwait2(). */
-    if (!loop->has_ms_timeouts_only) {
+    if (!atomic_load_explicit(&has_ms_timeouts_only, memory_order_relaxed)) {
         struct timespec ts = to_timespec(wait_ns);
-        int n = epoll_pwait2(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
-                             has_no_timeout ? NULL : &ts, NULL);
+        int n = epoll_pwait2(epoll_fd, events, count, has_no_timeout ? NULL : &ts, NULL);
         if (n >= 0 || (errno != ENOSYS && errno != EPERM))
             return n;
-        loop->has_ms_timeouts_only = true;
+        atomic_store_explicit(&has_ms_timeouts_only, true, memory_order_relaxed);
     }
 
     uint64_t ms = wait_ns / 1000000 + (wait_ns % 1000000 != 0);
-    return epoll_wait(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
+    return epoll_wait(epoll_fd, events, count,
                       has_no_timeout  ? -1
                       : ms > 86400000 ? 86400000
                                       : (int)ms);
@@ -348,7 +401,8 @@ static void run_event(struct net_loop *loop, const struct epoll_event *event)
 /* Runs one iteration, which sleeps no longer than until the monotonic time `until_ns`. */
 static int iterate(struct net_loop *loop, uint64_t until_ns, struct base_err *err)
 {
-    int n = wait_for_events(loop, until_ns);
+    int n = wait_for_events(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
+                            get_due_ns(loop, until_ns));
     if (n < 0 && errno != EINTR)
         return base_err_set(err, BASE_E_IO, "event loop: %s", strerror(errno));
     loop->now_ns = mono_now();
@@ -368,7 +422,7 @@ static int iterate(struct net_loop *loop, uint64_t until_ns, struct base_err *er
 
 /* The runner. */
 
-/* Sleeps while the loop is lent (invariant 6). The caller holds the lock. */
+/* Sleeps while the loop is lent, and takes it back (invariant 6). The caller holds the lock. */
 static void wait_for_return(struct net_loop *loop)
 {
     struct loan *loan = &loop->loan;
@@ -380,11 +434,14 @@ static void wait_for_return(struct net_loop *loop)
             rc = pthread_cond_timedwait(&loan->changed, &loop->lock, &until);
         const bool is_unchanged = loan->return_count == return_count;
         if (loan->holder == HOLDER_NOBODY && (loan->is_recalled || is_unchanged))
-            return;
+            break;
         loan->is_runner_asleep = is_unchanged;
         while (loan->is_runner_asleep)
             pthread_cond_wait(&loan->changed, &loop->lock);
     }
+
+    loan->holder = HOLDER_RUNNER;
+    loan->is_recalled = false;
 }
 
 /* Lends the loop if a thread has asked for it, and returns true once the runner has it again. Tasks
@@ -399,11 +456,35 @@ static bool lend_if_requested(struct net_loop *loop)
         loan->holder = HOLDER_BORROWER;
         pthread_cond_broadcast(&loan->changed);
         wait_for_return(loop);
-        loan->holder = HOLDER_RUNNER;
-        loan->is_recalled = false;
     }
     pthread_mutex_unlock(&loop->lock);
     return is_requested;
+}
+
+/* Sleeps until the loop has work, in a way that lets a thread take it meanwhile (invariant 7), and
+ * returns true once the runner has it. Returns false at once if no thread would take it. */
+static bool sleep_while_idle(struct net_loop *loop)
+{
+    struct loan *loan = &loop->loan;
+    const uint64_t due_ns = get_due_ns(loop, UINT64_MAX);
+    pthread_mutex_lock(&loop->lock);
+    const bool is_idle = loan->is_runner_idle = loan->idle_fd >= 0 && due_ns &&
+                                                !loan->is_requested && !loan->waiter_count &&
+                                                loop->now_ns >= loan->shared_until_ns;
+    pthread_mutex_unlock(&loop->lock);
+    if (!is_idle)
+        return false;
+
+    (void)wait_for_events(loan->idle_fd, &(struct epoll_event){0}, 1, due_ns);
+
+    pthread_mutex_lock(&loop->lock);
+    loan->is_runner_idle = false;
+    if (loan->holder != HOLDER_RUNNER) {
+        set_muted(loop, false);
+        wait_for_return(loop);
+    }
+    pthread_mutex_unlock(&loop->lock);
+    return true;
 }
 
 /* Records that the calling thread has become the runner, or that it no longer is. */
@@ -423,8 +504,9 @@ int net_loop_run(struct net_loop *loop, struct base_err *err)
     int rc = BASE_OK;
     set_runner(loop, true);
     while (rc == BASE_OK && !atomic_load(&loop->stop)) {
-        const bool was_lent = loop->loan.is_allowed && lend_if_requested(loop);
-        rc = iterate(loop, was_lent ? 0 : UINT64_MAX, err);
+        const bool has_slept =
+            loop->loan.is_allowed && (lend_if_requested(loop) || sleep_while_idle(loop));
+        rc = iterate(loop, has_slept ? 0 : UINT64_MAX, err);
     }
     if (rc == BASE_OK) {
         run_tasks(loop); /* tasks posted before the stop */
@@ -439,7 +521,16 @@ int net_loop_run(struct net_loop *loop, struct base_err *err)
 
 void net_loop_allow_loans(struct net_loop *loop)
 {
-    loop->loan.is_allowed = true;
+    struct loan *loan = &loop->loan;
+    struct epoll_event events = {.events = EPOLLIN}, alarm = {.events = EPOLLIN | EPOLLET};
+    loan->is_allowed = true;
+
+    /* Without these descriptors, a thread gets the loop only from a runner that is awake. */
+    loan->idle_fd = epoll_create1(EPOLL_CLOEXEC);
+    loan->alarm_fd = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
+    if (epoll_ctl(loan->idle_fd, EPOLL_CTL_ADD, loop->epoll_fd, &events) != 0 ||
+        epoll_ctl(loan->idle_fd, EPOLL_CTL_ADD, loan->alarm_fd, &alarm) != 0)
+        close_idle_set(loan);
 }
 
 void net_loop_defer_hooks(struct net_loop *loop)
@@ -480,6 +571,8 @@ static bool borrow(struct net_loop *loop, uint64_t now_ns)
     loan->borrower = pthread_self();
     if (loan->holder == HOLDER_NOBODY) {
         loan->holder = HOLDER_BORROWER;
+        if (loan->is_runner_idle)
+            set_alarm(loan, UINT64_MAX);
         return true;
     }
 
@@ -488,6 +581,25 @@ static bool borrow(struct net_loop *loop, uint64_t now_ns)
     while (loan->is_requested)
         pthread_cond_wait(&loan->changed, &loop->lock);
     return loan->holder == HOLDER_BORROWER;
+}
+
+/* Ends a loan. A runner that has slept through it gets the loop back at once, with an alarm for the
+ * work that the borrower has left. The caller holds the lock. */
+static void give_back(struct net_loop *loop)
+{
+    struct loan *loan = &loop->loan;
+    loan->holder = loan->is_runner_idle ? HOLDER_RUNNER : HOLDER_NOBODY;
+    loan->return_count++;
+
+    if (loan->is_runner_idle) {
+        const uint64_t due_ns = get_due_ns(loop, UINT64_MAX);
+        set_muted(loop, false);
+        set_alarm(loan, loan->is_recalled ? 1 : due_ns ? due_ns : loop->now_ns + LOAN_NS);
+        loan->is_recalled = false;
+    } else if (loan->is_recalled || loan->is_runner_asleep) {
+        pthread_cond_broadcast(&loan->changed);
+    }
+    loan->is_runner_asleep = false;
 }
 
 /* Runs the borrowed loop until `done` is posted, `until_ns` passes or the loop is recalled, and
@@ -519,11 +631,8 @@ static bool run_borrowed(struct net_loop *loop, sem_t *done, uint64_t until_ns)
         pthread_mutex_lock(&loop->lock);
         loan->is_recalled |= rc != BASE_OK || atomic_load(&loop->stop);
     } while (!is_done && !is_late && !loan->is_recalled);
-    loan->holder = HOLDER_NOBODY;
-    loan->return_count++;
-    if (loan->is_recalled || loan->is_runner_asleep)
-        pthread_cond_broadcast(&loan->changed);
-    loan->is_runner_asleep = false;
+
+    give_back(loop);
     return is_done;
 }
 

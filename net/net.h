@@ -64,12 +64,12 @@ void net_loop_post(struct net_loop *loop, struct net_task *task);
  * thread in net_loop_run(). "The loop's thread" is then whichever runs it. Between two loans,
  * events and timers may be delayed by up to 2 ms. Call this before net_loop_run(). */
 void net_loop_allow_loans(struct net_loop *loop);
-/* Like net_loop_post(), for a thread that will soon call net_loop_await(). If the loop is between
- * two loans, the task waits for that call, for at most 2 ms. */
+/* Like net_loop_post(), for a thread that will soon call net_loop_await(). If the loop is idle or
+ * between two loans, the task waits for that call, for at most 2 ms. */
 void net_loop_post_awaited(struct net_loop *loop, struct net_task *task);
 /* Waits until a callback of the loop has posted `done`, and decrements it. Returns false if
- * `timeout_ns` passes first; UINT64_MAX means no timeout. A thread that waits repeatedly and alone
- * borrows the loop, if that is allowed. Safe to call from any thread but the loop's. */
+ * `timeout_ns` passes first; UINT64_MAX means no timeout. A thread that waits alone borrows the
+ * loop, if that is allowed and the loop is idle or the thread has just waited. Safe to call from any thread but the loop's. */
 bool net_loop_await(struct net_loop *loop, sem_t *done, uint64_t timeout_ns);
 /* If the loop is borrowed, leaves the hooks of this iteration to the next one, so that its output
  * can join that of the borrower's next request. Call it when posting the borrower's `done`. */

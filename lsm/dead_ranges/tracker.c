@@ -159,7 +159,7 @@ static void add_slice(struct lsmi_dead_tracker *t, struct base_slice lo, struct 
 
 const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t)
 {
-    /* Excluding a range at an end of the set cannot add one. */
+    /* list_omissions() cuts ranges only at the ends, so it adds none. */
     if (base_array_reserve((void **)&t->slices, &t->slice_cap, t->known.count + 1,
                            sizeof *t->slices) != BASE_OK ||
         (t->cmd->agreement && !list_omissions(t)) || t->known.count == 0)

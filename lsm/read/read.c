@@ -496,6 +496,7 @@ static inline void set_merge_options(struct lsmi_read *s, const struct model_rea
                   .live_only = !keep_tombstones},
         .tombstones = cmd->tombstones,
         .dead = &s->dead,
+        .steps_left = cmd->steps_max,
     };
 
     if (BASE_UNLIKELY(s->desc != NULL)) {

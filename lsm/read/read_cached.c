@@ -84,18 +84,25 @@ bool lsmi_read_open_row_cache(struct lsmi_read *s, const struct model_read *cmd)
     return true;
 }
 
+/* Returns whether a read of the partition may have to load a Bloom filter. */
+static bool lacks_filter(const struct lsmi_version *version, struct base_slice pkey)
+{
+    for (size_t i = 0; i < version->run_count; i++) {
+        struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(pkey.data));
+        if (sst && !atomic_load_explicit(&sst->filter, memory_order_acquire))
+            return true;
+    }
+    return false;
+}
+
 /* Returns whether the row cache has everything that `cmd` needs from the version's SSTables. */
 static bool is_row_cached(struct lsm_store *store, const struct lsmi_version *version,
                           uint32_t cached_rows, const struct model_read *cmd)
 {
     struct lsm_sstable *near[LSMI_NEAR_SSTABLES_MAX];
     const struct lsmi_row_table table = get_row_table(store, version, cached_rows, cmd->pkey, near);
-    for (size_t i = 0; i < version->run_count; i++) {
-        struct lsm_sstable *sst = lsmi_version_find(version, i, model_token_get(cmd->pkey.data));
-        if (sst && !atomic_load_explicit(&sst->filter, memory_order_acquire))
-            return false; /* loading the filter would block */
-    }
-    return !cmd->unrepaired_s && lsmi_row_source_is_cached(&table, cmd);
+    return !cmd->unrepaired_s && !lacks_filter(version, cmd->pkey) &&
+           lsmi_row_source_is_cached(&table, cmd);
 }
 
 /* Saving and loading keys. */
@@ -231,10 +238,24 @@ static bool slice_may_wait(struct lsm_table *table, const struct model_read *cmd
     return waits;
 }
 
+/* A brief read fails at a block that is not cached. It would wait only for a Bloom filter, or for
+ * the read that fills the row cache. */
+static bool brief_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
+{
+    uint32_t cached_rows;
+    struct lsmi_version *version = acquire_version(table, &cached_rows);
+    const bool waits = cached_rows ? !is_row_cached(table->store, version, cached_rows, cmd)
+                                   : lacks_filter(version, cmd->pkey);
+    lsmi_version_release(version);
+    return waits;
+}
+
 bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd)
 {
     if (!cmd->pkey.len)
         return !lsmi_index_read_is_empty(table, cmd);
+    if (cmd->steps_max)
+        return brief_read_may_wait(table, cmd);
 
     struct model_read one = *cmd;
     bool waits = cmd->slices.count == 0 || cmd->slices.count > INLINE_ROWS_MAX;

@@ -196,6 +196,9 @@ __attribute__((noinline)) static int read_block(struct lsmi_sst_cursor *c, struc
                                                 int direction, struct lsmi_block **out,
                                                 struct base_err *err)
 {
+    if (c->cmd && c->cmd->steps_max)
+        return base_err_set(err, BASE_E_BUSY, "sstable %s: a block is not cached", c->sst->path);
+
     c->has_read_index |= level > 0;
     if (!is_in_window(c, offset, len)) {
         uint64_t from = offset, upto = offset + len;

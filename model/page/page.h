@@ -165,9 +165,10 @@ BASE_MUST int model_page_finish(struct model_page_writer *w, const struct model_
                                 struct base_err *err);
 /* Returns the clustering key at which a limit has ended the unfinished page, or an empty slice. It
  * is valid until the page is finished. */
-static inline struct base_slice model_page_get_limited_end(const struct model_page_writer *w)
+static inline struct base_slice model_page_get_limited_end(const struct model_page_writer *writer)
 {
-    return w->ended ? base_slice(w->out->data + w->ckey_at, w->ckey_len) : (struct base_slice){0};
+    return writer->ended ? base_slice(writer->out->data + writer->ckey_at, writer->ckey_len)
+                         : (struct base_slice){0};
 }
 /* Frees the writer's resources and removes the unfinished page from the output buffer. */
 void model_page_abandon(struct model_page_writer *w);

@@ -202,6 +202,9 @@ struct model_merge_options {
     void *ctx;
     /* Counts the tombstones that are dropped because `keep_tombstones` is false. May be NULL. */
     struct model_tombstone_counter *tombstones;
+    /* Unless this is 0, the merge fails with BUSY when it has taken about so many rows, markers or
+     * dead batches from its inputs. */
+    uint32_t steps_left;
 };
 
 /* Creates a source that merges `n` sources (`n` may be 0). Takes ownership of them: they are closed

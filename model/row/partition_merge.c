@@ -239,6 +239,15 @@ static int merge_error(struct model_partition_merge *m, struct model_item *out,
     return base_err_set(err, rc, "merge of %zu sources: %s", m->active_count, what);
 }
 
+/* Counts a step of a merge that must be brief. Returns BUSY if that was one too many. */
+static inline int take_step(struct model_partition_merge *m, struct model_item *out,
+                            struct base_err *err)
+{
+    if (BASE_LIKELY(!m->options.steps_left) || --m->options.steps_left)
+        return BASE_OK;
+    return merge_error(m, out, err, BASE_E_BUSY, "the read is not brief");
+}
+
 /* Updates the open deletions for a group of markers. Returns false if a marker is inconsistent with
  * its input's open deletion. */
 static bool apply_markers(struct model_partition_merge *m, struct model_merge_input *const *group,
@@ -367,6 +376,7 @@ static int skip_dead_rows(struct model_partition_merge *m, struct model_item *ou
 
     for (;;) {
         struct model_batch dead = {0};
+        BASE_TRY(take_step(m, out, err));
         const int rc = request_batch(m, limits, &dead, err);
         if (rc != BASE_OK)
             return merge_fail(m, rc, out);
@@ -399,6 +409,7 @@ static int next_single(struct model_partition_merge *m, struct model_item *out,
 {
     struct model_merge_input *input = m->active[0];
     for (size_t dead_run = 0;;) {
+        BASE_TRY(take_step(m, out, err));
         int rc = input->src->ops->next(input->src, out, err);
         if (BASE_UNLIKELY(rc != BASE_OK))
             return merge_fail(m, rc, out);
@@ -497,6 +508,7 @@ static int next_merged(struct model_partition_merge *m, struct model_item *out,
                        struct base_err *err)
 {
     for (size_t dead_run = 0;;) {
+        BASE_TRY(take_step(m, out, err));
         BASE_TRY(advance_group(m, out, err));
 
         size_t n = m->group_count;

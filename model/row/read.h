@@ -144,6 +144,9 @@ struct model_read {
     /* The store's source keeps what it pins after its last partition, so that lsm_read_move() can
      * use it again. Not sent to other processes. */
     bool keeps_pins;
+    /* If this is not 0, the read must be brief. The store fails it with BUSY instead of waiting for
+     * the disk or passing more than so many rows and markers. Not sent to other processes. */
+    uint32_t steps_max;
     uint64_t row_limit;           /* UINT64_MAX for no limit */
     uint64_t partition_row_limit; /* per partition; UINT64_MAX for no limit */
     uint64_t size_bytes_max;      /* page size in bytes; UINT64_MAX for no limit */

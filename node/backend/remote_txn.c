@@ -12,6 +12,7 @@
 /* The limit for each scan of a transaction, whose rows must fit in a single page. */
 #define PAGE_BYTES ((uint64_t)64 << 20)
 #define READS_MAX 65535
+#define SMALL_BYTES (16 << 10) /* of rows and writes that may be proposed without a new fetch */
 
 /* The flags of a request. Release 0.6.0 requires ALWAYS. */
 enum { HAS_DIGEST = 0x01, ALWAYS = 0x02, LOCAL_SERIAL = 0x04, PAUSES = 0x08, LEVEL_SHIFT = 4 };
@@ -139,6 +140,38 @@ static int release_hold(struct call *call, uint64_t hold)
     return call->send(call->session, &request, &call->response, &call->body, NULL);
 }
 
+/* Evaluates a small transaction on the rows that the request for its hold has returned, so that its
+ * first request can propose. The server compares their digest as always, so a wrong guess costs
+ * only the request that it would have saved. An error or an empty result proves nothing. */
+static void decide_on_held_rows(struct call *call, struct model_transaction *t)
+{
+    const struct nodei_backend_state *state = &call->session->backend;
+    const struct base_buf *response = &state->held_response;
+    if (!t->hold || t->hold != state->held_response_hold || t->read_count != 1 || t->pauses ||
+        !t->footprint.len || t->footprint.len > SMALL_BYTES)
+        return;
+
+    const struct base_slice pages = base_slice(response->data + 1, response->len - 1);
+    struct base_err ignored = {0};
+    call->has_digest = decide(t, pages, &ignored) == BASE_OK && t->mutation_count > 0;
+    if (call->has_digest)
+        base_digest(pages.data, pages.len, call->digest);
+    else
+        t->mutation_count = 0;
+}
+
+/* Keeps the response of a transaction that has paused, for decide_on_held_rows(). */
+static void keep_held_rows(const struct call *call, const struct model_transaction *t)
+{
+    struct nodei_backend_state *state = &call->session->backend;
+    if (!state->held_response.data)
+        base_buf_init(&state->held_response, SMALL_BYTES);
+
+    const bool is_kept =
+        t->hold && t->read_count == 1 && base_buf_set(&state->held_response, call->body) == BASE_OK;
+    state->held_response_hold = is_kept ? t->hold : 0;
+}
+
 int nodei_transact_remotely(struct node_session *session, struct model_transaction *t,
                             nodei_txn_send_fn *send, struct base_err *err)
 {
@@ -151,6 +184,9 @@ int nodei_transact_remotely(struct node_session *session, struct model_transacti
 
     t->mutation_count = 0;
     int rc = put_reads(t, &call.reads, err);
+    if (rc == BASE_OK && t->decide)
+        decide_on_held_rows(&call, t);
+
     while (rc == BASE_OK && t->decide) {
         /* A cluster rejects a transaction without partitions. */
         if (call.has_digest || t->read_count > 0)
@@ -174,6 +210,8 @@ int nodei_transact_remotely(struct node_session *session, struct model_transacti
         (void)release_hold(&call, t->hold);
         t->hold = 0;
     }
+    keep_held_rows(&call, t);
+
     base_buf_fini(&call.reads);
     base_buf_fini(&call.response);
     return rc;

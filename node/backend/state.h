@@ -30,6 +30,9 @@ struct nodei_backend_state {
     struct nodei_read_group read_group;
     struct nodei_write_call *write_call; /* in a cluster: kept for reuse */
     size_t holding_coordinator; /* relayed: node_relay_call.coordinator of the last transaction */
+    /* The last response of a remote transaction that has paused, without its hold, or empty. */
+    struct base_buf held_response;
+    uint64_t held_response_hold;     /* model_transaction.hold */
     struct model_source *spare_read; /* standalone: a store's read without pins, or NULL */
 };
 

@@ -17,7 +17,8 @@
  *     been sent. The loop writes the group itself if it is small, no earlier write is in flight,
  *     and the store needs only one write() to an existing file. That saves two wakeups
  *     (docs/decisions/0011). If such a write takes longer than SLOW_WRITE_NS, all writes go to the
- *     thread for SLOW_DISK_BACKOFF_NS. When writes arrive one at a time, each is executed and
+ *     thread for BACKOFF_FACTOR times as long, up to BACKOFF_MAX_NS. A slow disk thus takes about a
+ *     hundredth of the loop's time, and a write that merely lost the CPU costs little. When writes arrive one at a time, each is executed and
  *     completed immediately.
  *  5. Each stage has a thread from the start, so it works even if the process may start no more. A
  *     pool adds one when an operation finds none idle. A thread blocks all signals, and sleeps
@@ -56,7 +57,8 @@ enum { GROUP_BYTES = 1 << 20, STACK_SIZE = 512 * 1024, LOOP_WRITE_BYTES_MAX = 16
 #define SMALL_PARTITION_BYTES (16u << 10)
 #define SCANS_MEMORY (320u << 20) /* the memory_limit from which scans may fill their pool */
 #define SLOW_WRITE_NS UINT64_C(2000000)
-#define SLOW_DISK_BACKOFF_NS UINT64_C(10000000000)
+#define BACKOFF_FACTOR 100
+#define BACKOFF_MAX_NS UINT64_C(10000000000)
 #define STALLED_NS UINT64_C(5000000000)
 #define BEHIND_NS UINT64_C(3000000000) /* the grace period of replication/metadata/freshness.c */
 #define LONG_READ_SLICE_NS UINT64_C(300000)
@@ -765,8 +767,9 @@ static struct repl_store_op *write_on_loop(struct nodei_stages *work, struct rep
     uint64_t start = base_clock_mono(work->node->clock).ns;
     int rc = write_group(&work->writer, first, group, count, 0, &err);
     uint64_t now = base_clock_mono(work->node->clock).ns;
+    const uint64_t backoff_ns = (now - start) * BACKOFF_FACTOR;
     if (now - start > SLOW_WRITE_NS)
-        work->backoff_until_ns = now + SLOW_DISK_BACKOFF_NS;
+        work->backoff_until_ns = now + (backoff_ns < BACKOFF_MAX_NS ? backoff_ns : BACKOFF_MAX_NS);
     if (!applies_to_each_write(rc))
         return first;
     set_group_result(first, end, rc, &err);
@@ -861,6 +864,10 @@ static enum repl_progress submit_store(struct repl_store *store, struct repl_sto
         return submit_write(work, op);
     if (op->kind == REPL_STORE_READ && try_read_on_loop(work, op))
         return REPL_DONE;
+    if (op->kind == REPL_STORE_READ && op->cmd->steps_max) {
+        op->rc = base_err_set(&op->err, BASE_E_BUSY, "the read is not brief");
+        return REPL_DONE;
+    }
     if (op->kind == REPL_STORE_READ && !op->is_short)
         op->is_short = reads_small_partition(work, op);
     work->space.queued_bytes += op->kind == REPL_STORE_WRITE ? op->group.len : 0;

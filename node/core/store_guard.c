@@ -36,6 +36,7 @@ void node_session_internal_free(struct node_session *session)
     LIST_REMOVE(session, in_node);
     pthread_mutex_unlock(&node->sessions_mutex);
     model_source_close(session->backend.spare_read);
+    base_buf_fini(&session->backend.held_response);
     free(session);
 }
 

@@ -199,7 +199,8 @@ struct repl_store_op {
      * closes it afterwards. The source includes tombstones if model_read_needs_tombstones() is
      * true. If `cmd` has filters, an index may omit rows that do not match. `consume` runs where it
      * may block (on another thread in production), so it may access only the operation's own memory
-     * and immutable data. Its result becomes `rc`. */
+     * and immutable data. Its result becomes `rc`. If `cmd` has `steps_max`, the store may fail the
+     * read with BUSY, even after `consume` has begun. The submitter then repeats it without. */
     const struct model_read *cmd;
     int (*consume)(struct repl_store_op *op, struct model_source *source, struct base_err *err);
     /* READ: if not 0, the result is STALE if the table was truncated or lost a column after this

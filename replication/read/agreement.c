@@ -33,15 +33,14 @@ static bool needs_only_live_rows(const struct model_read *cmd)
 
 /* Returns the scope of the quorums that `read` uses, or 0 if its level is not a quorum. The
  * majorities of one data centre do not overlap with those of a larger cluster. */
-static uint64_t get_scope(const struct repl *repl, const struct repl_read *read)
+static uint64_t get_scope(struct repl *repl, const struct repl_read *read)
 {
     const int level = read->consistency;
     if (level != BASE_CL_QUORUM && level != BASE_CL_SERIAL && level != BASE_CL_LOCAL_QUORUM &&
         level != BASE_CL_LOCAL_SERIAL)
         return 0;
 
-    const struct ring_placement *placement =
-        repl_placement((struct repl *)repl, read->table->keyspace);
+    const struct ring_placement *placement = repl_placement(repl, read->table->keyspace);
     const bool is_local = (level == BASE_CL_LOCAL_QUORUM || level == BASE_CL_LOCAL_SERIAL) &&
                           ring_placement_rf(placement, repl->config.dc) != placement->rf_total;
     return 2 * repl->ring->placement_epoch + is_local + 1;
@@ -78,11 +77,6 @@ int repli_agreement_take_omissions(struct repli_contact *c)
     return base_buf_set(&c->omissions, base_slice(trailer - len, len));
 }
 
-static bool has_page(const struct repli_contact *c)
-{
-    return c->state == REPLI_CONTACT_RESPONDED && c->has_page;
-}
-
 /* The first attempt keeps the omissions on which all pages agree. The second one, which only a
  * concurrent write makes necessary, allows none. */
 bool repli_agreement_restrict(struct repli_fetch *f)
@@ -94,7 +88,7 @@ bool repli_agreement_restrict(struct repli_fetch *f)
     page_count = 0;
 
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
-        if (!has_page(c))
+        if (!repli_contact_has_page(c))
             continue;
         const struct base_slice omissions =
             model_omissions_take(base_buf_view(&c->omissions), &end, reversed);
@@ -159,7 +153,7 @@ void repli_agreement_propose(struct repli_fetch *f)
         return;
 
     const struct repli_contact *c = f->contacts;
-    while (c && !has_page(c))
+    while (c && !repli_contact_has_page(c))
         c = c->next;
 
     struct model_gap gap;

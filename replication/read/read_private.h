@@ -128,6 +128,11 @@ struct repli_contact {
     struct repli_contact *next;
 };
 
+static inline bool repli_contact_has_page(const struct repli_contact *c)
+{
+    return c->state == REPLI_CONTACT_RESPONDED && c->has_page;
+}
+
 enum repli_fetch_phase {
     REPLI_FETCH_IDLE,         /* not started, or in the free list */
     REPLI_FETCH_CHOOSE_INDEX, /* one replica counts the matches of each index */

@@ -420,11 +420,6 @@ int repli_diff_page(struct base_uuid table_id, bool reversed, struct base_slice 
 
 /* Merging the pages of a fetch. */
 
-static bool has_page(const struct repli_contact *c)
-{
-    return c->state == REPLI_CONTACT_RESPONDED && c->has_page;
-}
-
 /* The merged page may extend only to the smallest end, because beyond it the rows of at least one
  * replica are unknown (invariant 1). */
 struct model_page_end repli_find_smallest_page_end(const struct repli_fetch *f, size_t *n)
@@ -432,7 +427,7 @@ struct model_page_end repli_find_smallest_page_end(const struct repli_fetch *f, 
     struct model_page_end least = {0};
     *n = 0;
     for (const struct repli_contact *c = f->contacts; c; c = c->next) {
-        if (!has_page(c))
+        if (!repli_contact_has_page(c))
             continue;
         if (++*n == 1 || model_page_end_compare(&c->end, &least, f->request.cmd.reversed) < 0)
             least = c->end;
@@ -456,7 +451,8 @@ int repli_merge_pages(const struct repli_fetch *f, enum repli_pages which,
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read repair");
 
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
-        if (!has_page(c) || (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_LOCAL)))
+        if (!repli_contact_has_page(c) ||
+            (which != REPLI_PAGES_ALL && c->self != (which == REPLI_PAGES_LOCAL)))
             continue;
         rc = model_page_open_source(base_buf_view(&c->page), cmd->reversed, end, &sources[opened],
                                     err);
@@ -531,7 +527,7 @@ int repli_repair_merge(struct repli_fetch *f, bool repair, struct base_err *err)
         f->repl->stats.short_reads++;
     for (struct repli_contact *c = f->contacts; rc == BASE_OK && c; c = c->next) {
         c->repair_count = 0;
-        if (repair && has_page(c) &&
+        if (repair && repli_contact_has_page(c) &&
             !base_slice_equal(base_buf_view(&c->page), base_buf_view(&f->merged)))
             rc = diff_contact_page(f, c, err);
     }

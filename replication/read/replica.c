@@ -37,6 +37,9 @@
 /* An index read ends its page after examining this many rows without a match, because other reads
  * are queued behind it. */
 #define UNMATCHED_ROWS_MAX 10000
+/* A slice of at most so many rows is first tried as a brief read, which needs no thread. */
+#define BRIEF_ROWS_MAX 32
+#define BRIEF_STEPS_MAX 128
 
 static struct repli_replica_read *read_new(struct repl *repl)
 {
@@ -243,6 +246,17 @@ static bool is_short(const struct repli_replica_read *r)
     return r->request.limits.rows_max <= ROWS || (i > 0 && i == slices->count);
 }
 
+/* Returns whether the read is for the first few rows of a slice. The store knows by itself whether
+ * named rows are in memory. */
+static bool may_be_brief(const struct repli_replica_read *r)
+{
+    const struct model_command *request = &r->request;
+    return r->verb == REPL_VERB_READ && request->cmd.pkey.len && request->cmd.slices.count == 1 &&
+           request->limits.rows_max <= BRIEF_ROWS_MAX && !request->after_pkey.len &&
+           !request->cmd.filter_count && !request->cmd.rank && !request->cmd.row_keys.len &&
+           !request->agreement.gap_hash && !model_command_names_rows(&request->cmd);
+}
+
 /* Returns whether `op` read the rest of a partition and the page continues with the following
  * range. */
 static bool has_range_left(const struct repli_replica_read *r, const struct repl_store_op *op)
@@ -282,6 +296,7 @@ static int consume(struct repl_store_op *op, struct model_source *source, struct
 }
 
 static void on_store_done(struct repl_store_op *op);
+static void begin_page(struct repl *repl, struct repli_replica_read *r);
 
 /* Copies the store's result, reporting CORRUPT as BUSY while the table is healing (invariant 6). */
 static void take_store_result(struct repli_replica_read *r)
@@ -289,6 +304,19 @@ static void take_store_result(struct repli_replica_read *r)
     r->rc = r->op.rc;
     if (BASE_LIKELY(r->rc == BASE_OK))
         return;
+
+    /* A read that is not brief begins again. */
+    if (r->rc == BASE_E_BUSY && r->range.steps_max && r->writing) {
+        model_page_abandon(&r->writer);
+        begin_page(r->repl, r);
+        base_buf_reset(&r->omissions);
+        r->request.agreement.dropped = (struct model_dropped){0};
+        r->range.steps_max = 0;
+        r->op.cmd = NULL;
+        r->rc = BASE_OK;
+        return;
+    }
+
     r->err = r->op.err;
     if (r->rc == BASE_E_CORRUPT && repli_fences_are_healing(r->repl, r->request.cmd.table_id))
         r->rc = r->err.code = BASE_E_BUSY;
@@ -509,6 +537,9 @@ static int prepare_read(struct repl *repl, struct repli_replica_read *r, struct 
     r->has_partition = false;
     r->has_range = true;
     r->range = request->cmd;
+    if (may_be_brief(r))
+        r->range.steps_max = BRIEF_STEPS_MAX;
+
     int rc = BASE_OK;
     if (request->after_pkey.len)
         rc = model_page_continue(&request->cmd, request->after_pkey, request->after_ckey, &r->arena,

@@ -86,6 +86,7 @@ test_helpers += \
 	tests/sim/workload/feed.c \
 	tests/sim/workload/indexes.c \
 	tests/sim/workload/ordering.c \
+	tests/sim/workload/queue.c \
 	tests/sim/workload/registers.c \
 	tests/sim/workload/sick_node.c \
 	tests/sim/workload/sick_node.h \

@@ -24,6 +24,8 @@ caught no_promise 100 600
 caught index 1 20
 caught index 1 10 indexes
 caught uncovered 1 400 surveys 15
+caught unchecked_gap 1 40 queue
+caught unlisted_gap 1 40 queue
 caught silence 3640 3000 drawn 4249
 caught one_partition 1 40
 caught repaired_early 1 20

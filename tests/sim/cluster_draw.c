@@ -320,6 +320,26 @@ static void draw_index_scene(struct run *r, struct rng *rng)
 }
 
 /* Configures the index workload on many ranges with different replicas, which keep moving. */
+/* Replicas miss many writes and agree on short gaps, so that they often differ in what they omit. */
+static void draw_queue_scene(struct run *r, struct rng *rng)
+{
+    struct cluster_options *o = &r->world;
+    draw_single_workload(r, rng, WL_QUEUE);
+    r->workloads.clients = WL_CLIENTS_MAX;
+    r->load.clients = 1;
+    r->load.alters = false;
+    r->load.think_max_ns = (1 + rng_below(rng, 40)) * CLUSTER_MS;
+    o->write_loss_permille = (unsigned)rng_below(rng, 300);
+    o->config.write_timeout_ns = 300 * CLUSTER_MS;
+    o->config.hinted_handoff_enabled &= rng_one_in(rng, 4);
+    o->config.gap_items_min = 1 + rng_below(rng, 3);
+
+    if (rng_one_in(rng, 4)) {
+        o->dcs = 2;
+        o->nodes = o->late + 6;
+    }
+}
+
 static void draw_survey_scene(struct run *r, struct rng *rng)
 {
     struct cluster_options *o = &r->world;
@@ -613,6 +633,8 @@ static void draw_scene(struct run *r, const struct settings *s, uint64_t seed)
         draw_index_scene(r, &rng);
     else if (r->scene == SCENE_SURVEYS)
         draw_survey_scene(r, &rng);
+    else if (r->scene == SCENE_QUEUE)
+        draw_queue_scene(r, &rng);
     else if (r->scene == SCENE_FEED)
         draw_feed_scene(r, &rng);
     else if (r->scene == SCENE_HELD_DATABASE)

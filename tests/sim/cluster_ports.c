@@ -397,8 +397,16 @@ static int store_read(struct cluster_node *node, struct repl_store_op *op)
     if (node->fs && op->accepted_epoch)
         rc = lsm_table_check_epoch(lsm_table_find(node->store, op->cmd->table_id),
                                    op->accepted_epoch, &op->err);
+
+    const struct model_agreement *agreement = op->cmd->agreement;
+    if (agreement && node->world->options.canary == CLUSTER_CANARY_UNLISTED_GAP)
+        base_buf_reset(agreement->omissions);
     if (rc == BASE_OK)
         rc = op->consume(op, source, &op->err);
+    if (agreement && agreement->gap_hash && agreement->agree &&
+        node->world->options.canary == CLUSTER_CANARY_UNCHECKED_GAP)
+        agreement->agree(agreement->ctx);
+
     source->ops->close(source);
     return rc;
 }

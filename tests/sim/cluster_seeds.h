@@ -22,6 +22,7 @@ enum scene {
     SCENE_SURVEYS,
     SCENE_HELD_DATABASE,
     SCENE_REGIONS,
+    SCENE_QUEUE,
     SCENE_STALL_FAULTS, /* this one and later ones are those of stall/stall.h */
     SCENE_STALL_JOIN,
     SCENE_STALL_BACKLOG,
@@ -35,11 +36,11 @@ enum scene {
     SCENES
 };
 static const char *const scene_names[SCENES] = {
-    "drawn",          "none",       "recover",       "away",        "registers",    "left_out",
-    "regain",         "old_copy",   "drop_dc",       "indexes",     "feed",         "power",
-    "database",       "surveys",    "held_database", "regions",     "stall_faults", "stall_join",
-    "stall_backlog",  "stall_view", "stall_feed",    "stall_hints", "stall_link",   "stall_rounds",
-    "stall_overload", "stalls"};
+    "drawn",        "none",           "recover",       "away",       "registers",   "left_out",
+    "regain",       "old_copy",       "drop_dc",       "indexes",    "feed",        "power",
+    "database",     "surveys",        "held_database", "regions",    "queue",       "stall_faults",
+    "stall_join",   "stall_backlog",  "stall_view",    "stall_feed", "stall_hints", "stall_link",
+    "stall_rounds", "stall_overload", "stalls"};
 
 /* Seeds that once failed, each with its bug. A seed yields a different run when the option
  * generator changes, so each bug also has a unit test where possible. */

@@ -383,6 +383,9 @@ static int run_default(struct settings *s)
     s->scene = asked_scene = SCENE_SURVEYS;
     if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;
+    s->scene = asked_scene = SCENE_QUEUE;
+    if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
+        return 1;
     s->scene = asked_scene = SCENE_FEED;
     if (run_seeds(s, test_seed(1), test_rounds(10)) != 0)
         return 1;

@@ -28,14 +28,14 @@
 #include "tests/sim/cluster_wire.h"
 
 const char *const cluster_canary_names[CLUSTER_CANARY_COUNT] = {
-    "none",           "early_ack",    "no_promise",      "no_repair",   "hints_dropped",
-    "tombstone",      "batchlog",     "index",           "silence",     "one_partition",
-    "repaired_early", "not_accepted", "purge",           "no_locate",   "void",
-    "reserved_time",  "local_serial", "counted_twice",   "view_update", "half_commit",
-    "truncate",       "no_refetch",   "old_copy",        "unsynced",    "unsynced_pages",
-    "unrecalled",     "unkept",       "lease_forgotten", "shortened",   "slow_clock",
-    "client_sleep",   "slow_leader",  "trusted_clock",   "unrepeated",  "outbid",
-    "old_epoch",      "pending",      "read_early",
+    "none",           "early_ack",    "no_promise",    "no_repair",   "hints_dropped",
+    "tombstone",      "batchlog",     "index",         "silence",     "one_partition",
+    "repaired_early", "not_accepted", "purge",         "no_locate",   "void",
+    "reserved_time",  "local_serial", "counted_twice", "view_update", "half_commit",
+    "truncate",       "no_refetch",   "old_copy",      "unsynced",    "unsynced_pages",
+    "unchecked_gap",  "unlisted_gap", "unrecalled",    "unkept",      "lease_forgotten",
+    "shortened",      "slow_clock",   "client_sleep",  "slow_leader", "trusted_clock",
+    "unrepeated",     "outbid",       "old_epoch",     "pending",     "read_early",
 };
 
 void *cluster_must(void *p)

@@ -104,6 +104,8 @@ enum cluster_canary {
     CLUSTER_CANARY_OLD_COPY,       /* an old copy of a node is taken for current */
     CLUSTER_CANARY_UNSYNCED,       /* a store reports a sync without performing it */
     CLUSTER_CANARY_UNSYNCED_PAGES, /* the objects of the replicated database are not synced */
+    CLUSTER_CANARY_UNCHECKED_GAP,  /* a replica agrees on a gap whatever it finds there */
+    CLUSTER_CANARY_UNLISTED_GAP,   /* a replica does not list what it omits from a page */
     /* These concern the leader of the replicated database (cluster_is_leader_canary()). */
     CLUSTER_CANARY_UNRECALLED,      /* a commit does not wait for the leases of readers */
     CLUSTER_CANARY_UNKEPT,          /* acceptors make promises during the lease of a leader */

@@ -16,6 +16,7 @@ const struct wl_workload *const wl_workloads[WL_KINDS] = {
     [WL_VIEWS] = &wl_views,         [WL_TRANSACTIONS] = &wl_transactions,
     [WL_ORDERING] = &wl_ordering,   [WL_INDEXES] = &wl_indexes,
     [WL_FEED] = &wl_feed,           [WL_DATABASE] = &wl_database,
+    [WL_QUEUE] = &wl_queue,
 };
 
 /* Lifecycle. */
@@ -181,7 +182,8 @@ bool wl_start_request(struct wl_client *client)
     struct wl_mix *mix = client->mix;
     struct wl_run *run;
     /* Regression seeds that predate the last workloads must keep their random numbers. */
-    const unsigned kinds = mix->options.enabled[WL_FEED]      ? WL_DATABASE
+    const unsigned kinds = mix->options.enabled[WL_QUEUE]     ? WL_KINDS
+                           : mix->options.enabled[WL_FEED]    ? WL_DATABASE
                            : mix->options.enabled[WL_INDEXES] ? WL_FEED
                                                               : WL_INDEXES;
     do

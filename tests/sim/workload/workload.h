@@ -67,10 +67,11 @@ enum wl_kind {
     WL_INDEXES,
     WL_FEED, /* this one and later ones run only in scenarios */
     WL_DATABASE,
+    WL_QUEUE,
     WL_KINDS
 };
 extern const struct wl_workload wl_registers, wl_counters, wl_views, wl_transactions, wl_ordering,
-    wl_indexes, wl_feed, wl_database;
+    wl_indexes, wl_feed, wl_database, wl_queue;
 extern const struct wl_workload *const wl_workloads[WL_KINDS];
 
 struct wl_options {

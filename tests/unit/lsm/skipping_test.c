@@ -484,7 +484,7 @@ TEST(test_cache_is_bounded)
     }
     ck_assert_uint_le(lsmi_dead_cache_get_size(cache), SIZE_MAX_BYTES);
     lsmi_dead_watch_report_dead(
-        &watch, (struct model_range){model_position_first, model_position_last}, INT64_MIN);
+        &watch, (struct model_range){model_position_first, model_position_last}, INT64_MIN, 0);
     lsmi_dead_watch_close(&watch);
     base_put_le32(pkey, 0);
     ck_assert(lsmi_dead_watch_open(&watch, cache, &query, &ranges));
