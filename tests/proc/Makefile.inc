@@ -61,6 +61,7 @@ script_tests += \
 	tests/proc/readme_test \
 	tests/proc/redaction_test \
 	tests/proc/regions_test \
+	tests/proc/removed_rows_test \
 	tests/proc/reopen_test \
 	tests/proc/restrictions_test \
 	tests/proc/rights_test \

@@ -319,7 +319,6 @@ static void draw_index_scene(struct run *r, struct rng *rng)
     r->world.config.hinted_handoff_enabled &= rng_one_in(rng, 4);
 }
 
-/* Configures the index workload on many ranges with different replicas, which keep moving. */
 /* Replicas miss many writes and agree on short gaps, so that they often differ in what they omit. */
 static void draw_queue_scene(struct run *r, struct rng *rng)
 {
@@ -340,6 +339,7 @@ static void draw_queue_scene(struct run *r, struct rng *rng)
     }
 }
 
+/* Configures the index workload on many ranges with different replicas, which keep moving. */
 static void draw_survey_scene(struct run *r, struct rng *rng)
 {
     struct cluster_options *o = &r->world;

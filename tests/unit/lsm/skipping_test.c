@@ -290,6 +290,68 @@ TEST(test_partition_tombstone_is_not_skipped)
     close_fixture(&f);
 }
 
+/* A file is skipped under a newer range tombstone (0 and 1), but not if one of its rows is newer
+ * than that (2 and 3). Each is read in either direction. */
+TEST_LOOP(test_first_read_skips_covered_files, 0, 4)
+{
+    const bool reversed = _i % 2, has_newer_row = _i / 2;
+    struct fixture f;
+    open_fixture(&f, 1);
+    disable_compaction(&f);
+    insert_rows(&f, 0, 3002);
+    const int64_t deleted_ts = ++f.last_ts;
+    if (has_newer_row)
+        insert_rows(&f, 1500, 1501);
+    flush(&f);
+    delete_range(&f, 1, 3001, deleted_ts);
+    flush(&f);
+
+    const uint64_t block_count =
+        check_first_row(&f, reversed ? NONE : 1, reversed ? 3000 : NONE, reversed,
+                        has_newer_row ? 1500
+                        : reversed    ? 0
+                                      : 3001);
+    if (!has_newer_row)
+        ck_assert_uint_le(block_count, 3 * SEEK_BLOCKS);
+    close_fixture(&f);
+}
+
+/* Returns the result of a brief read of the first row from `first` on. */
+static int read_briefly(struct fixture *f, int first)
+{
+    struct reader r = {0};
+    struct model_partition partition;
+    struct model_item item;
+    prepare_reader(f, &r, first, NONE, false);
+    r.cmd.steps_max = 20;
+
+    int rc = lsm_read(f->w.table, &r.cmd, false, NULL, 0, NULL, &r.source, &f->w.s.err);
+    if (rc == BASE_OK)
+        rc = r.source->ops->partition(r.source, &partition, &f->w.s.err);
+    if (rc == BASE_OK)
+        rc = r.source->ops->next(r.source, &item, &f->w.s.err);
+    close_reader(&r);
+    return rc;
+}
+
+TEST(test_brief_read_gives_up_at_the_disk_and_among_dead_rows)
+{
+    struct fixture f;
+    open_fixture(&f, 1);
+    insert_rows(&f, 0, 3000);
+    flush(&f);
+    ck_assert_int_eq(read_briefly(&f, 2000), BASE_E_BUSY);
+    check_first_row(&f, 2000, NONE, false, 2000);
+    ck_assert_int_eq(read_briefly(&f, 2000), BASE_OK);
+
+    insert_rows(&f, 4000, 4100);
+    delete_range(&f, 3999, 4090, ++f.last_ts);
+    commit(&f);
+    ck_assert_int_eq(read_briefly(&f, 4085), BASE_OK);
+    ck_assert_int_eq(read_briefly(&f, 4000), BASE_E_BUSY);
+    close_fixture(&f);
+}
+
 /* Rows die by row tombstones, a range tombstone or expiry, and are read in either direction. */
 TEST_LOOP(test_dead_rows_are_visited_twice, 0, 6)
 {

@@ -83,6 +83,22 @@ static void borrow_loop(void)
 
 TEST_GROUP(.setup = start, .teardown = stop, .timeout_s = 60);
 
+/* Each call follows a pause, so none belongs to a series. The timer that the last one leaves behind
+ * must still wake the owner. */
+TEST(idle_loop_is_taken_and_given_back)
+{
+    struct call later;
+    init_call(&later, 20000000);
+    do
+        usleep(5000);
+    while (!make_call(100000));
+
+    usleep(5000);
+    net_loop_post_awaited(loop, &later.task);
+    make_call(0);
+    ck_assert_int_eq(sem_wait(&later.done), 0);
+}
+
 /* The owner takes the loop back for an ordinary task (0), and for an awaited one whose thread does
  * not come to wait (1). */
 TEST_LOOP(work_continues_after_a_loan, 0, 2)
