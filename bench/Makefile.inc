@@ -6,6 +6,7 @@ EXTRA_DIST += \
 	bench/caches \
 	bench/cassandra.sh \
 	bench/cluster_workloads \
+	bench/deletion_workloads \
 	bench/cold_reads \
 	bench/concurrent_writers \
 	bench/compare_transactions \

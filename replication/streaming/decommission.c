@@ -61,14 +61,13 @@ int repl_find_decommission_blocker(const struct repl *repl)
 static void try_leave_ring(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_streaming *subsystem = repl->streaming;
-    const struct repl_stats *stats = &repl->stats;
     if (!repli_is_leaving(repl) || subsystem->removal.pending || repl->closing)
         return;
 
     /* No member accepts a hint from a node that has left. A write that a replica has yet to confirm
      * must therefore end first, and none may begin. */
     const bool is_empty = !has_pending_ranges(repl->ring, repli_self_index(repl)) &&
-                          !stats->hints_bytes && !stats->batches_kept && !repl->store_writes &&
+                          !repli_may_store_undelivered_writes(repl) && !repl->store_writes &&
                           repli_hand_over_logs(repl);
     repl->is_departing |= is_empty;
     if (!is_empty || repli_has_undelivered_writes(repl)) {

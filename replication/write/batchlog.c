@@ -469,6 +469,7 @@ static void finish_scan(struct repl_store_op *store_op)
         }
     }
 
+    subsystem->is_scanned |= rc == BASE_OK;
     if (rc != BASE_OK && !repl->closing) {
         base_logf(repl->ports.log, BASE_LOG_WARN, "batchlog: cannot read the entries: %s",
                   rc == BASE_E_NOMEM ? "out of memory" : scan->store_op.err.text);

@@ -31,6 +31,7 @@ struct repli_batchlog {
     struct base_hash_table entries;                                  /* all entries, by id */
     TAILQ_HEAD(repli_replay_list, repli_batchlog_entry) replay_list; /* ascending by due_ns */
     unsigned replays;                                                /* replays in progress */
+    bool is_scanned; /* `entries` includes those of earlier runs */
     /* These start the next replay and the next scan, respectively. */
     struct repli_timer timer, scan_timer;
 };

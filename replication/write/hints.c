@@ -17,6 +17,7 @@
 #include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
 #include "replication/replication.h"
+#include "replication/write/batchlog_private.h"
 #include "replication/write/hints_private.h"
 #include "replication/write/write.h"
 #include "replication/write/write_private.h"
@@ -519,6 +520,12 @@ void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
         repli_lag_note_missed(repl, hint.host_id);
     if (rc != BASE_OK && hint.done)
         hint.done(repl, hint.ctx, rc, (struct repli_receipt){0});
+}
+
+bool repli_may_store_undelivered_writes(const struct repl *repl)
+{
+    return !repl->hints->scanned || repl->stats.hints_bytes || !repl->batchlog->is_scanned ||
+           repl->stats.batches_kept;
 }
 
 bool repli_has_undelivered_writes(const struct repl *repl)

@@ -23,4 +23,6 @@ done
 tests/sim/cluster_sim --seed 354 --runs 1 --quiet || exit # a read with a short timeout loses a piece of its reply
 tests/sim/cluster_sim --seed 2252 --runs 1 --quiet || exit # a committed transaction waits for a lost sync
 tests/sim/cluster_sim --seed 5657 --runs 1 --quiet || exit # a stop fails to sync its END record
+# In seed 64, a node that restarts during its decommission could leave before it has read its batchlog.
+tests/sim/cluster_sim --scene queue --seed 50 --runs 30 --quiet || exit
 exec tests/sim/cluster_sim --seed 506 --runs 200 --quiet # in 529, several nodes resolve one transaction
