@@ -359,7 +359,7 @@ TEST_LOOP(test_dead_rows_are_visited_twice, 0, 6)
     const int first = reversed ? 1 : 0, survivor = reversed ? 0 : 3000;
     struct fixture f;
     open_fixture(&f, 1);
-    insert_rows(&f, survivor, survivor + 1);
+    add_row(&f, survivor, 2 * f.last_ts, 0, false); /* no deletion covers the whole file */
     for (int row = first; row < first + 3000; row++)
         add_row(&f, row, ++f.last_ts, _i / 2 == 2 ? 10 : 0, false);
     flush(&f);
