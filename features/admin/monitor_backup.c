@@ -3,6 +3,7 @@
  * and adopts a newer record. It reports the backup only after several such samples. */
 #include <stdio.h>
 
+#include "base/scoped.h"
 #include "features/admin/monitor.h"
 #include "features/admin/render/render.h"
 #include "replication/replication.h"
@@ -82,17 +83,20 @@ void admini_sample_following(struct admini_monitor *m)
                           (long long)age_s);
 
     /* Each member goes round the others, from its own place on. */
-    struct admini_snapshot view = {0};
-    if (is_late && admini_snapshot_open(m->node, &view, NULL) == BASE_OK) {
-        const size_t own = (size_t)ring_member_find(view.ring, m->node->identity.host_id);
-        for (size_t i = 0; i < view.member_count; i++) {
+    BASE_AUTO_FREE struct admini_snapshot *view = is_late ? calloc(1, sizeof *view) : NULL;
+    if (!view)
+        return;
+
+    if (admini_snapshot_open(m->node, view, NULL) == BASE_OK) {
+        const size_t own = (size_t)ring_member_find(view->ring, m->node->identity.host_id);
+        for (size_t i = 0; i < view->member_count; i++) {
             const struct admini_member *member =
-                &view.members[(own + m->asked_count++) % view.member_count];
+                &view->members[(own + m->asked_count++) % view->member_count];
             if (!member->self && member->info.alive) {
                 ask_member(m, member);
                 break;
             }
         }
     }
-    admini_snapshot_close(&view);
+    admini_snapshot_close(view);
 }

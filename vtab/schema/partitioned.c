@@ -178,7 +178,7 @@ static int control_mirror(sqlite3_file *file, int op, void *arg)
 /* Appends the names in the main database `file` that partitioned tables have too. Sets
  * *lacks_notice if there are tables of both kinds, but no VTABI_NOTICE. If there are triggers, it
  * also updates the aliases, because a statement with only their tables does not lock the mirror.
- * Other databases get no alias this early, since SQLite would use it instead of loading the mirror. */
+ * Other databases get no alias this early, or SQLite would use it and not load the mirror. */
 static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file,
                            struct base_buf *out, bool *lacks_notice, struct base_err *err)
 {

@@ -25,7 +25,7 @@ struct world {
     /* For the test with losses: the scope of the latest write, and whether it must be found. */
     unsigned scope[KEYSPACES][TOKENS];
     bool is_owed[KEYSPACES][TOKENS];
-    uint8_t version; /* of all members; 0 selects the oldest rules */
+    uint8_t version; /* of all members; 0 selects the rules of BASE_VERSION_LEAST */
     unsigned next_host, reads, writes, copies, excluded;
 };
 
@@ -321,7 +321,7 @@ static void change_members(struct world *w)
                             &err),
               err);
         c = joins(w->state, w->next_host, dc, "r1", tokens, count, text);
-        c.version = w->version;
+        c.version = w->version ? w->version : BASE_VERSION_LEAST;
         w->next_host += change(w, &c);
         return;
     }
@@ -346,8 +346,13 @@ static void leave_out(struct world *w)
             struct ring_placement *p = place_keyspace(w, k);
             bool is_void = ring_is_data_stale(before, w->state, c.host_id, w->keyspaces[k].name);
             for (size_t t = 0; is_void && t < TOKENS; t++) {
-                unsigned there = dcs_of(w, &ring_placement_find(p, w->tokens[t])->read);
-                w->has[k][t][number] = 0;
+                const struct ring_range *range = ring_placement_find(p, w->tokens[t]);
+                const unsigned there = dcs_of(w, &range->read);
+
+                /* As in node/core/stale_data.c, a range's only source keeps its rows. */
+                if (range->move && set_has(range->move->lacking, (uint16_t)member) &&
+                    !set_has(range->move->from, (uint16_t)member))
+                    w->has[k][t][number] = 0;
                 w->known[k][t] =
                     w->known[k][t] == 3 || !(w->known[k][t] & ~there) ? w->known[k][t] & there : 0;
             }
@@ -462,9 +467,9 @@ TEST_GROUP(.timeout_s = 300);
 TEST(what_was_written_at_quorum_is_read_at_quorum)
 {
     unsigned excluded = 0;
-    for (uint64_t seed = 0; seed < scale_rounds(150); seed++)
+    for (uint64_t seed = 0; seed < test_rounds(150); seed++)
         excluded += run(seed);
-    ck_assert_uint_gt(excluded, scale_rounds(30));
+    ck_assert_uint_ge(excluded, test_rounds(150) / 5);
 }
 
 /* Lost members. */
