@@ -55,13 +55,22 @@ static void remove_alias(struct vtabi_alias *alias)
     sqlite3_free(name);
 }
 
-void vtabi_aliases_remove(struct vtabi_host *host, const char *name)
+/* Makes SQLite forget the alias's virtual table. */
+static void renew_alias(struct vtabi_alias *alias, bool is_dropped)
+{
+    struct vtabi_host *host = alias->host;
+    unlink_alias(alias); /* a statement may keep it alive */
+    if (add_alias(host, alias->name, false) == BASE_OK)
+        host->aliases->is_dropped = is_dropped;
+}
+
+void vtabi_aliases_note_drop(struct vtabi_host *host, const char *name)
 {
     struct vtabi_alias *alias = host->aliases;
     while (alias && sqlite3_stricmp(name, alias->name) != 0)
         alias = alias->next;
     if (alias)
-        remove_alias(alias);
+        renew_alias(alias, true);
 }
 
 static bool is_listed(const struct base_buf *list, const char *name)
@@ -105,6 +114,7 @@ int vtabi_aliases_update(struct vtabi_host *host)
 
     for (struct vtabi_alias *alias = host->aliases, *next; alias; alias = next) {
         next = alias->next;
+        alias->is_dropped = false;
         if (is_listed(&names, alias->name))
             continue;
         if (spare_count)
@@ -117,21 +127,17 @@ int vtabi_aliases_update(struct vtabi_host *host)
 
 bool vtabi_aliases_are_outdated(const struct vtabi_host *host)
 {
-    for (const struct vtabi_alias *alias = host->aliases; alias; alias = alias->next)
-        if (alias->is_connected && alias->hash != vtabi_partitioned_get_hash(host))
-            return true;
-    return false;
+    return host->has_connected_alias && host->aliases_hash != vtabi_partitioned_get_hash(host);
 }
 
 void vtabi_aliases_reconnect(struct vtabi_host *host)
 {
     for (struct vtabi_alias *alias = host->aliases, *next; alias; alias = next) {
         next = alias->next;
-        if (alias->is_connected) {
-            unlink_alias(alias); /* a statement may keep it alive */
-            (void)!add_alias(host, alias->name, false);
-        }
+        if (alias->is_connected)
+            renew_alias(alias, false);
     }
+    host->has_connected_alias = false;
 }
 
 /* Statements. */
@@ -142,11 +148,15 @@ int vtabi_alias_connect(struct vtabi_alias *alias, const char *schema, const cha
     if (strcmp(schema, "main") != 0 || sqlite3_stricmp(name, alias->name) != 0)
         return base_err_set(err, BASE_E_NOTFOUND, "no such module: %s", alias->name);
 
-    if (!vtabi_partitioned_find(alias->host, name))
+    /* The keyspace keeps a dropped table until the transaction commits. */
+    struct vtabi_host *host = alias->host;
+    if ((alias->is_dropped && sqlite3_txn_state(host->db, VTABI_PARTITIONED) == SQLITE_TXN_WRITE) ||
+        !vtabi_partitioned_find(host, name))
         return base_err_set(err, BASE_E_NOTFOUND, "no such table: main.%s", name);
 
-    alias->is_connected = true;
-    alias->hash = vtabi_partitioned_get_hash(alias->host);
+    if (!host->has_connected_alias)
+        host->aliases_hash = vtabi_partitioned_get_hash(host);
+    host->has_connected_alias = alias->is_connected = true;
     return BASE_OK;
 }
 

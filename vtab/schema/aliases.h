@@ -14,9 +14,10 @@
  * schema when a trigger lacks a table, so only the xConnect of an alias can notice that another
  * client has created it again. It locks no database. Returns NOMEM on failure. */
 BASE_MUST int vtabi_aliases_update(struct vtabi_host *host);
-/* Removes the alias of a table that the connection has dropped. */
-void vtabi_aliases_remove(struct vtabi_host *host, const char *name);
-/* Returns true if an alias was connected before the latest change of the keyspace's tables. */
+/* Disconnects the alias of a table that the connection is dropping. */
+void vtabi_aliases_note_drop(struct vtabi_host *host, const char *name);
+/* Returns true if an alias was connected before the latest change of the keyspace's tables.
+ * That includes an alias that has been removed since, because a view still has its columns. */
 bool vtabi_aliases_are_outdated(const struct vtabi_host *host);
 /* Makes SQLite connect the aliases again. It does not do that when it resets its schema. A view
  * remembers the columns of its tables, so this function must accompany such a reset. */
@@ -41,8 +42,8 @@ struct vtabi_alias {
     struct vtabi_alias *next; /* in host->aliases */
     struct vtabi_host *host;
     bool is_connected;
-    bool is_new;   /* SQLite may not have loaded the mirror since the alias was added */
-    uint64_t hash; /* vtabi_mirror_hash() when it was connected */
+    bool is_new;     /* SQLite may not have loaded the mirror since the alias was added */
+    bool is_dropped; /* by this connection, since the aliases were last updated */
     char name[];
 };
 

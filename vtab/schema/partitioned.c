@@ -427,8 +427,8 @@ char *vtabi_partitioned_get_arguments(const struct vtabi_host *host, const char 
 
 void vtabi_partitioned_note_drop(const struct vtabi_table *table)
 {
-    vtabi_aliases_remove(table->host, table->name);
-    table->host->partitioned->built_hash = 0; /* the alias must return after a rollback */
+    vtabi_aliases_note_drop(table->host, table->name);
+    table->host->partitioned->built_hash = 0; /* the next lock updates the aliases */
 }
 
 const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host)

@@ -30,6 +30,7 @@
 #include "node/buffer/deletion_runs.h"
 #include "vtab/connection/txn.h"
 
+#define NEGATIVE_ZEROS_MAX 4 /* of one key; each doubles the rows that build_key() looks for */
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
 
 static int fail_column(const struct vtabi_write *w, int column, const char *text)
@@ -227,9 +228,10 @@ static int put_key_value(struct vtabi_write *w, int column)
     }
 
     /* NUMERIC has only one zero. */
-    if (w->table->declared[column - w->table->first_user_column].format != SQL_FORMAT_NUMBER &&
-        vtabi_value_serialize_quick(w->argv[column], vtabi_get_sql_type(w->binding, c), scratch,
-                                    &value))
+    const bool is_numeric =
+        w->table->declared[column - w->table->first_user_column].format == SQL_FORMAT_NUMBER;
+    if (!is_numeric && vtabi_value_serialize_quick(
+                           w->argv[column], vtabi_get_sql_type(w->binding, c), scratch, &value))
         return base_buf_put_slice(&w->writer->value, value);
 
     vtabi_get_new_value(w, column, &sql);
@@ -240,8 +242,17 @@ static int put_key_value(struct vtabi_write *w, int column)
                                ? "a partition key column cannot be NULL; supply a value. For "
                                  "generated keys, " SQL_KEY_ADVICE
                                : "a clustering column cannot be NULL; supply a value"));
-    int rc = vtabi_serialize_new_value(w, column, &sql);
-    return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
+
+    struct base_buf *out = &w->writer->value;
+    const size_t start = out->len;
+    const int rc = vtabi_serialize_new_value(w, column, &sql);
+    if (rc != BASE_OK)
+        return vtabi_wrap_write_error(w, column, rc);
+
+    if (is_numeric && c->type->kind == MODEL_TYPE_DOUBLE && out->len == start + sizeof(double) &&
+        !base_get_be64(out->data + start) && w->zero_count < NEGATIVE_ZEROS_MAX)
+        out->data[start] = (uint8_t)((w->negative_zeros >> w->zero_count++ & 1) << 7);
+    return BASE_OK;
 }
 
 /* Builds the new row's partition key in the writer: serialized in `pk`, and with its token in
@@ -313,6 +324,60 @@ static int build_ckey(struct vtabi_write *w)
     if (exact)
         base_buf_reset(&b->originals);
     return model_ckey_end(MODEL_KEY_AT, &b->ckey);
+}
+
+static int build_signed_key(struct vtabi_write *w, bool is_static, unsigned negative_zeros)
+{
+    w->zero_count = 0;
+    w->negative_zeros = negative_zeros;
+    base_buf_reset(&w->writer->ckey);
+    BASE_TRY(build_pkey(w));
+    return is_static ? BASE_OK : build_ckey(w);
+}
+
+/* Sets *found if a row has the key that has been built. Unlike probe(), it leaves w->old valid. */
+static int find_built_key(struct vtabi_write *w, bool *found)
+{
+    const struct model_range range = {base_buf_view(&w->writer->ckey),
+                                      base_buf_view(&w->writer->ckey)};
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.table_id = w->schema->id;
+    cmd.epoch = w->binding->schema->epoch;
+    cmd.pkey = base_buf_view(&w->writer->pkey);
+    cmd.slices = (struct model_slices){&range, 1};
+    cmd.row_limit = 1;
+
+    struct node_read *read = NULL;
+    struct model_live_row live;
+    int rc =
+        node_read_open(w->table->link->session, w->schema, &cmd,
+                       w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency, &read, w->err);
+    if (rc == BASE_OK)
+        rc = node_read_next(read, &live, w->err);
+    *found = rc == BASE_OK && live.pkey.len;
+    node_read_free(read);
+    return rc;
+}
+
+/* Builds the new row's key, without a clustering key if `is_static` is set. NUMERIC has only one
+ * zero, but releases up to 0.8.0 could store it as -0.0. If such a row exists, the key is its key,
+ * unless it would move an updated row. A role that may not read the table writes 0.0. */
+static int build_key(struct vtabi_write *w, bool is_static)
+{
+    BASE_TRY(build_signed_key(w, is_static, 0));
+    if (BASE_LIKELY(!w->zero_count) ||
+        (w->old && base_slice_equal(base_buf_view(&w->writer->pkey), w->old->live.pkey) &&
+         base_slice_equal(base_buf_view(&w->writer->ckey), w->old->live.ckey)))
+        return BASE_OK;
+
+    for (unsigned signs = (1u << w->zero_count) - 1; signs; signs--) {
+        bool found;
+        BASE_TRY(build_signed_key(w, is_static, signs));
+        const int rc = find_built_key(w, &found);
+        if (found || (rc != BASE_OK && rc != BASE_E_UNAUTHORIZED))
+            return rc;
+    }
+    return build_signed_key(w, is_static, 0);
 }
 
 /* Appends a mutation for the row and static row that have been built. */
@@ -501,12 +566,9 @@ static int insert(struct vtabi_write *w)
     BASE_TRY(set_consistency(w));
     BASE_TRY(vtabi_set_write_times(w));
 
-    BASE_TRY(build_pkey(w));
-    base_buf_reset(&b->ckey);
     base_buf_reset(&b->row);
     base_buf_reset(&b->originals);
-    if (!is_static)
-        BASE_TRY(build_ckey(w));
+    BASE_TRY(build_key(w, is_static));
 
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
     if (!is_static)
@@ -820,8 +882,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
         return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
     }
 
-    BASE_TRY(build_pkey(w));
-    BASE_TRY(build_ckey(w));
+    BASE_TRY(build_key(w, false));
     if (!base_slice_equal(base_buf_view(&b->pkey), pkey) ||
         !base_slice_equal(base_buf_view(&b->ckey), ckey))
         return move_row(w, pkey, ckey);

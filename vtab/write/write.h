@@ -34,11 +34,13 @@ struct vtabi_write {
     /* the expiry times of the regular and the static values that are written */
     int64_t expires_s, static_expires_s;
     int consistency;
-    bool local_serial;                    /* a conditional insert (LWT) uses LOCAL_SERIAL */
-    struct vtabi_row *old;                /* the existing row, if it was read */
-    unsigned dependencies;                /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
-    struct base_slice old_pkey;           /* UPDATE: the partition of the row */
-    struct base_slice state;              /* UPDATE: see vtabi_row_put_state() */
+    bool local_serial;          /* a conditional insert (LWT) uses LOCAL_SERIAL */
+    struct vtabi_row *old;      /* the existing row, if it was read */
+    unsigned dependencies;      /* NODE_WRITE_WHOLE_ROW and NODE_WRITE_NEW_ROW */
+    struct base_slice old_pkey; /* UPDATE: the partition of the row */
+    struct base_slice state;    /* UPDATE: see vtabi_row_put_state() */
+    /* The zeros among the new key's NUMERIC values, and a bit for each that is stored as -0.0. */
+    unsigned zero_count, negative_zeros;
     struct sql_current_time current_time; /* for DEFAULT CURRENT_TIMESTAMP */
     struct base_err *err;
     int sqlite_rc; /* if not 0, overrides the SQLite result code derived from the error */
