@@ -448,6 +448,15 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         return SQLITE_NOMEM;
 
     int rc = table_setup(table, argc, argv, create, &err);
+
+    /* Recent versions of SQLite load no schema beside another statement. They would repeat the
+     * CREATE with the table of this attempt, and IF NOT EXISTS would then do nothing. */
+    if (rc == BASE_E_STALE && create && vtabi_running_statement_count(db) > 1)
+        rc = base_err_set(&err, BASE_E_INVALID,
+                          "cannot create %s, because the schema has changed while another "
+                          "statement is running; finish that statement, and try again",
+                          table->name);
+
     if (rc != BASE_OK) {
         *message = sqlite3_mprintf("%s", err.text[0] ? err.text : base_err_describe(rc));
         if (create && table->is_owned)

@@ -252,10 +252,12 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     if (is_commit)
         return check_commit(p, file, err);
 
-    /* SQLite is either about to load the schema, or to notice that it has been reset. */
+    /* SQLite is either about to load the schema, or to notice that it has been reset. After a
+     * failed prepare it notices only a new cookie, and a reset would hide that. */
     if (vtabi_aliases_are_outdated(host) && vtabi_is_loading_schema(db))
         vtabi_aliases_reconnect(p->host);
-    else if (vtabi_aliases_are_outdated(host) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE)
+    else if (vtabi_aliases_are_outdated(host) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE &&
+             (cookie == p->verified_cookie || vtabi_running_statement_count(db)))
         vtabi_host_reset_schema(p->host);
 
     if (cookie != p->verified_cookie || p->hash != p->verified_hash) {
