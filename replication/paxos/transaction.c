@@ -699,6 +699,19 @@ static struct repli_part *take_next_part(struct repli_txn *t)
     return part;
 }
 
+/* Returns whether no live replica of the first partition precedes this node. */
+static bool is_first_replica(const struct repl *repl, const struct repli_txn *t)
+{
+    const struct repli_round *r = &t->parts[0].round;
+    for (uint16_t i = 0; i < r->range->write.count; i++) {
+        const struct base_uuid id =
+            r->placement->state->members[r->range->write.members[i]].host_id;
+        if (repl_is_alive(repl, id))
+            return repli_is_self(repl, id);
+    }
+    return false;
+}
+
 /* Handles a phase that cannot reach a majority in the partition t->failed. */
 static void on_rejected(struct repl *repl, struct repli_txn *t)
 {
@@ -731,8 +744,8 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
                               !r->outdated && t->effect == REPLI_EFFECT_NONE;
 
     /* The resolvers on several nodes all do the same work, so a loser ends. The acceptors start
-     * another unless the winner keeps its leases. */
-    if (!t->client && !r->outdated && (must_yield || is_large)) {
+     * another unless the winner keeps its leases. All may lose at once, so one tries again. */
+    if (!t->client && !r->outdated && (must_yield || is_large) && !is_first_replica(repl, t)) {
         repli_txn_end(t, BASE_OK);
         return;
     }
