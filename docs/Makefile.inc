@@ -98,6 +98,7 @@ EXTRA_DIST += \
 	docs/data/zipcodes.csv \
 	docs/consensus \
 	docs/decisions \
+	docs/design \
 	docs/formats \
 	docs/reference/generate
 # Builds the documentation as a static site in site/ of the build directory. Open site/index.html, or serve the directory.

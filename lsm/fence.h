@@ -1,5 +1,6 @@
-/* Fences: key ranges of a table in which this store may have lost data (decision 46). The keys let
- * replicas compare what they have lost. Everything else treats their tokens as fenced entirely.
+/* Fences: key ranges of a table in which this store may have lost data
+ * (docs/design/storage.md#corruption). The keys let replicas compare what they have lost.
+ * Everything else treats their tokens as fenced entirely.
  *
  * Reads, compactions, index builds, exports, the background scrubber and lsm_verify all detect
  * unreadable blocks (a bad checksum, a short file, EIO). A missing or unreadable SSTable is

@@ -196,7 +196,7 @@ BASE_MUST int lsm_flush_before_close(struct lsm_store *store, uint64_t flush_ove
 BASE_MUST int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
                         enum lsm_durability durability, uint64_t timeout_ns, struct base_err *err);
 /* Applies a group like lsm_write, for a writer that knows the schema up to the metadata epoch
- * `epoch`. This is where TRUNCATE is enforced (docs/decisions/0006-truncate-by-epoch.md):
+ * `epoch`. This is where TRUNCATE is enforced (docs/design/storage.md#truncate):
  *  - If a table of the group was truncated after `epoch`, nothing is applied and the result is
  *    STALE. The writer must catch up with the schema and try again.
  *  - Otherwise, a mutation stamped with an epoch before its table's truncation is discarded, and
@@ -244,7 +244,8 @@ BASE_MUST int lsm_index_estimate_rows(struct lsm_table *table, const struct mode
                                       uint64_t *counts, struct base_err *err);
 /* lsm_read_may_wait returns whether a read may block on the disk. It returns false only for a
  * read of a few named rows that memtables and cached blocks can serve, of an index term that no
- * row has, or with `steps_max` of a partition whose Bloom filters are loaded. The result is a hint for event loops. Never blocks. [loop] */
+ * row has, or with `steps_max` of a partition whose Bloom filters are loaded. The result is a hint
+ * for event loops. Never blocks. [loop] */
 #define LSM_READ_INLINE_KEY_MAX 4096 /* reads with longer keys count as blocking */
 bool lsm_read_may_wait(struct lsm_table *table, const struct model_read *cmd);
 /* Returns whether queries have waited for the disk within the last second, so that more of them

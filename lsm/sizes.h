@@ -1,5 +1,5 @@
 /* Estimates of the sizes of tables and secondary indexes, for planning queries
- * (docs/decisions/0137). They come from counters in memory and need no I/O. */
+ * (docs/design/reads.md#size-estimates). They come from counters in memory and need no I/O. */
 #ifndef LSM_SIZES_H
 #define LSM_SIZES_H
 

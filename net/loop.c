@@ -324,7 +324,8 @@ static void run_hooks(struct net_loop *loop)
 
 /* Iterations. */
 
-/* Returns the monotonic time at which a timer or a hook is due, or `until_ns` if that is earlier. */
+/* Returns the monotonic time at which a timer or a hook is due, or `until_ns` if that is
+ * earlier. */
 static uint64_t get_due_ns(const struct net_loop *loop, uint64_t until_ns)
 {
     const struct base_timer_entry *first = loop->timers.first;

@@ -69,7 +69,8 @@ void net_loop_allow_loans(struct net_loop *loop);
 void net_loop_post_awaited(struct net_loop *loop, struct net_task *task);
 /* Waits until a callback of the loop has posted `done`, and decrements it. Returns false if
  * `timeout_ns` passes first; UINT64_MAX means no timeout. A thread that waits alone borrows the
- * loop, if that is allowed and the loop is idle or the thread has just waited. Safe to call from any thread but the loop's. */
+ * loop, if that is allowed and the loop is idle or the thread has just waited. Safe to call from
+ * any thread but the loop's. */
 bool net_loop_await(struct net_loop *loop, sem_t *done, uint64_t timeout_ns);
 /* If the loop is borrowed, leaves the hooks of this iteration to the next one, so that its output
  * can join that of the borrower's next request. Call it when posting the borrower's `done`. */

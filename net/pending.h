@@ -1,4 +1,5 @@
-/* The connections of one listener that have not authenticated yet (docs/decisions/0127).
+/* The connections of one listener that have not authenticated yet
+ * (docs/design/storage.md#file-descriptors).
  *
  * A listener admits every new connection, and closes another pending one if there are too many. The
  * connections are grouped by their address and by the stage of their handshake. The largest group

@@ -664,7 +664,7 @@ void nodei_yield_ownership(struct node *node)
     pthread_rwlock_unlock(&node->owner_lock);
 }
 
-/* Suspension (docs/decisions/0094). */
+/* Suspension (docs/design/reads.md#connections-to-an-embedded-store). */
 
 /* Returns true if a job that may change files has ever been posted, including a timer. */
 static bool has_background_work(const struct node *node)

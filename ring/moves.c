@@ -1,5 +1,5 @@
 /* Range movements: computes the pending ranges after a change of membership, replication or
- * streaming progress (docs/decisions/0023-range-movements.md).
+ * streaming progress (docs/design/membership.md#range-movements).
  *
  * A move is a pending range, whose replicas change from the set `from` to the set `to`. Its set
  * `lacking` holds the members of `to` that have yet to stream the data. Each reports the token
@@ -31,7 +31,7 @@
  *     target, whose members could miss it both as a write and in the data that they stream.
  *  7. A set that loses a member counts it in `lost`, and the range has a move until a set without
  *     losses has taken over, even one with the same members. Outside a move, a majority of the
- *     replicas therefore has each of those writes (docs/decisions/0152-new-quorums.md). */
+ *     replicas therefore has each of those writes (docs/design/membership.md#new-quorums). */
 #include "base/container/arena_array.h"
 #include "model/schema/change.h"
 #include "ring/ring_private.h"

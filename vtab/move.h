@@ -1,5 +1,5 @@
 /* The part of `ringlet db move` that needs the definitions of partitioned tables. See
- * docs/decisions/0135. */
+ * docs/design/ordinary-tables.md#moving-a-file. */
 #ifndef VTAB_MOVE_H
 #define VTAB_MOVE_H
 

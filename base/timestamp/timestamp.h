@@ -1,5 +1,6 @@
 /* Server-assigned write timestamps: microseconds since 1970 that strictly increase on one node,
- * also across restarts and when the clock steps back (docs/decisions/0043).
+ * also across restarts and when the clock steps back
+ * (docs/design/transactions.md#write-timestamps).
  *
  * Before a node issues a timestamp, it reserves a range of time by recording a limit above the
  * timestamp in two places:

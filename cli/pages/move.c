@@ -1,4 +1,5 @@
-/* `ringlet db move`. docs/decisions/0135 has the steps, and the state after a crash in each.
+/* `ringlet db move`. docs/design/ordinary-tables.md#moving-a-file has the steps, and the state
+ * after a crash in each.
  *
  * Invariants:
  *  1. FILE is the complete database, or else a link. It keeps its inode, so that the connections

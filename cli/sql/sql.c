@@ -101,7 +101,8 @@ static size_t measure_alteration(const char *text)
 }
 
 /* Returns true if a statement may name a table of another keyspace that has a partitioned namesake
- * in the connection's own. SQLite compiles that even without the keyspace (docs/decisions/0171). */
+ * in the connection's own. SQLite compiles that even without the keyspace
+ * (docs/design/ordinary-tables.md#aliases). */
 static bool may_name_namesake(const struct cli_sql *sql, const char *text)
 {
     struct base_slice rest = base_slice_str(sql->is_replicated ? text : "");

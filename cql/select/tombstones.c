@@ -3,7 +3,7 @@
  *
  * Cassandra counts on each replica. Here the merge that yields the live rows counts (struct
  * model_tombstone_counter), which runs on the coordinator. Replicas send their tombstones in pages
- * of bounded size, so they need no limit of their own (docs/decisions/0062).
+ * of bounded size, so they need no limit of their own (docs/design/reads.md#tombstone-thresholds).
  *
  * As in Cassandra, a count covers one read, that is, one partition or one token range, within one
  * page. An aggregation or a ranking has no pages of its own, so its count restarts after each page

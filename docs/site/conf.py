@@ -100,7 +100,9 @@ PARTS = {
         "docs/glossary",
         "CHANGELOG",
     ],
-    "Internals": ["docs/architecture", "docs/consensus/README", "docs/formats/README", "docs/decisions/README", "HACKING", "docs/testing"],
+    "Internals": ["docs/architecture", "docs/consensus/README",
+                  *(f"docs/design/{name}" for name in ("storage", "reads", "transactions", "membership", "ordinary-tables", "backups")),
+                  "docs/formats/README", "docs/decisions/README", "HACKING", "docs/testing"],
 }
 
 project = html_title = "Ringlet"

@@ -101,7 +101,8 @@ static int scrub_table(struct progress *progress, struct base_uuid table_id)
 }
 
 /* Scrubs the node-local tables of a standalone store. A running member must recover them by itself
- * (decision 47): lifting a fence on its Paxos state would let it vote too early. */
+ * (docs/design/storage.md#lost-paxos-state): lifting a fence on its Paxos state would let it vote
+ * too early. */
 static int scrub_local_tables(struct progress *progress)
 {
     static const struct {

@@ -1,5 +1,5 @@
 /* Incremental compaction: divides a merge of sorted runs into merges of single shards, each of
- * which is committed by itself (docs/decisions/0158-incremental-compaction.md). ScyllaDB's
+ * which is committed by itself (docs/design/storage.md#compaction). ScyllaDB's
  * incremental compaction strategy has the same purpose.
  *
  * A shard is a set of SSTables that are connected by overlaps. Outputs end at the boundaries of

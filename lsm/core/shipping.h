@@ -1,5 +1,6 @@
-/* Log shipping, as with PostgreSQL's WAL archive (docs/decisions/0148). This header is part of the
- * store's public interface (lsm/lsm.h), and lsm/transfer/shipping.c implements it.
+/* Log shipping, as with PostgreSQL's WAL archive (docs/design/backups.md#continuous-backups). This
+ * header is part of the store's public interface (lsm/lsm.h), and lsm/transfer/shipping.c
+ * implements it.
  *
  * While a store ships its commit log, it logs every write and every truncation, and retains
  * segments that it no longer needs itself. A saved snapshot, followed by the log from any earlier

@@ -1,4 +1,4 @@
-/* Snapshots: the contents of several tables at one instant (docs/decisions/0065). This header is
+/* Snapshots: the contents of several tables at one instant (docs/design/backups.md). This header is
  * part of the store's public interface (lsm/lsm.h), and lsm/transfer/snapshot.c implements it.
  *
  * A snapshot pins memtables and SSTables, and contains each group of mutations and each load wholly

@@ -1,5 +1,5 @@
 /* The cache of dead ranges: clustering ranges of a partition that are known to have no live row, so
- * that reads of live rows need not visit them (docs/decisions/0063-dead-ranges.md). It is in memory
+ * that reads of live rows need not visit them (docs/design/reads.md#dead-ranges). It is in memory
  * only, belongs to one store, and is thread-safe. Its locks are leaves of the lock order.
  *
  * Reads add ranges (tracker.h), and writes remove the rows that they may bring to life. Both are

@@ -1,7 +1,8 @@
 /* The use of the cache of dead ranges (cache.h) by one read of the live rows of a partition. The
  * tracker removes the known ranges from the read's slices, and reports the ranges that the read
  * finds. A read with cmd->agreement uses only the agreed ranges, and reports one only when its
- * reader says so. The tracker keeps its memory from one read to the next, and is not thread-safe. */
+ * reader says so. The tracker keeps its memory from one read to the next, and is not
+ * thread-safe. */
 #ifndef LSM_DEAD_RANGES_TRACKER_H
 #define LSM_DEAD_RANGES_TRACKER_H
 

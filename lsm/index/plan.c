@@ -1,4 +1,4 @@
-/* Chooses the indexes for a read (lsm/index/index.h, docs/decisions/0064).
+/* Chooses the indexes for a read (lsm/index/index.h, docs/design/reads.md#ranges-of-values).
  *
  * Each lookup that an index can serve is a candidate. A plan is a set of candidates whose row keys
  * are intersected, and the empty plan is a scan. The planner starts with the most selective

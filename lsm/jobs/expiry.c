@@ -1,6 +1,6 @@
 /* Decides which work becomes due as time passes: dropping expired SSTables, tombstone compactions
- * and timed flushes (docs/decisions/0060). It reads only statistics. The compaction job and the
- * flush job do the work.
+ * and timed flushes (docs/design/storage.md#expiry). It reads only statistics. The compaction job
+ * and the flush job do the work.
  *
  * An SSTable is "expired" if all its data expired or was deleted before the table's purge limit
  * (lsmi_get_gc_before). It is "blocked" if a memtable, or an SSTable that overlaps its token range

@@ -1,4 +1,4 @@
-/* Bounds the memory of retired memtables (docs/decisions/0105-read-snapshots.md). A memtable is
+/* Bounds the memory of retired memtables (docs/design/transactions.md#snapshots). A memtable is
  * retired when a flush, a truncation or a drop removes it from its table. It then never changes and
  * no longer counts against the writers' limit, but snapshots and open sources may pin it for hours.
  *

@@ -1,5 +1,5 @@
 /* Read snapshots: the state of a whole store at one instant, for any number of reads
- * (docs/decisions/0105-read-snapshots.md). This header is part of the store's public interface
+ * (docs/design/transactions.md#snapshots). This header is part of the store's public interface
  * (lsm/lsm.h). The snapshots that are saved as files are in lsm/core/snapshot.h.
  *
  * A snapshot contains every group of mutations, load, import and truncation whose call had returned

@@ -1,6 +1,6 @@
 /* A spill holds the writes of a transaction that has outgrown memory, as sorted runs in temporary
- * files (docs/decisions/0058-bulk-loads.md). The writer can read them and roll them back, and a
- * load (lsm_load_open in lsm/lsm.h) commits them.
+ * files (docs/design/storage.md#large-transactions). The writer can read them and roll them back,
+ * and a load (lsm_load_open in lsm/lsm.h) commits them.
  *
  * A spill belongs to no store, so any process can build one. Its files have no names and never
  * change: the system frees them when the last process closes them, and a forked child can continue

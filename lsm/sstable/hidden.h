@@ -1,6 +1,6 @@
-/* The hidden token ranges of an SSTable (docs/decisions/0044). The file has stale data there, which
- * sources skip and which the next rewrite therefore removes. The file itself does not record the
- * ranges: the manifest or a snapshot's list of files does. */
+/* The hidden token ranges of an SSTable (docs/design/membership.md#outdated-replicas). The file has
+ * stale data there, which sources skip and which the next rewrite therefore removes. The file
+ * itself does not record the ranges: the manifest or a snapshot's list of files does. */
 #ifndef LSM_SSTABLE_HIDDEN_H
 #define LSM_SSTABLE_HIDDEN_H
 

@@ -1,7 +1,7 @@
 /* Outlines of data blocks. An outline is a copy of a data block in which every large value is
  * empty. It is stored in the block's index entry, so a read that needs only the small columns does
  * not read the block at all. See "Outline" in docs/formats/sstable.md and
- * docs/decisions/0069-large-values.md.
+ * docs/design/storage.md#large-values.
  *
  * A set of columns is a 64-bit mask in which column id n is bit n mod 64. Columns that share a bit
  * only make a reader fetch a block that it did not need. */

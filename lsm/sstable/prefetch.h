@@ -1,4 +1,5 @@
-/* Parallel prefetching of blocks, and the detection of a slow disk (docs/decisions/0161).
+/* Parallel prefetching of blocks, and the detection of a slow disk
+ * (docs/design/reads.md#data-beyond-memory).
  *
  * A reader that knows its next keys loads their blocks into the block cache on several threads, and
  * then reads them in the ordinary way. Prefetching never affects a result. It ignores errors, which

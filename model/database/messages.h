@@ -1,6 +1,6 @@
 /* The requests of a replicated database's clients to its leader, and the replies
- * (docs/decisions/0147). The leader is the replica of the head that queues the writers, replaces
- * the registers for them and grants leases.
+ * (docs/design/ordinary-tables.md#the-leader). The leader is the replica of the head that queues
+ * the writers, replaces the registers for them and grants leases.
  *
  * The turn is the database's write lock, and a ticket is a writer's place in the queue for it.
  * A lease promises that the latest commit stays the same. Its ID is a secret of the client, which
@@ -14,7 +14,8 @@
 #include "model/database/head.h"
 
 /* The usual length of a lease, and the greatest. Both include the margin for clocks. Only a cluster
- * with several data centres exceeds the first (docs/decisions/0165). */
+ * with several data centres exceeds the first
+ * (docs/design/ordinary-tables.md#several-data-centres). */
 #define MODEL_DB_LEASE_NS UINT64_C(200000000)
 #define MODEL_DB_LEASE_NS_MAX UINT64_C(2000000000)
 #define MODEL_DB_WAIT_NS_MAX UINT64_C(400000000)

@@ -1,5 +1,5 @@
 /* The gaps of a page: the stretches of a partition between its live rows
- * (docs/decisions/0063-dead-ranges.md).
+ * (docs/design/reads.md#agreed-ranges).
  *
  * A coordinator describes a gap of a page that a quorum stores. A replica that finds the same hash
  * in its own data agrees, and leaves the gap out of later pages. It then lists its omissions, which

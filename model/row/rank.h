@@ -1,4 +1,4 @@
-/* Ranked reads, whose rows are wanted in the order of a rank (docs/decisions/0090).
+/* Ranked reads, whose rows are wanted in the order of a rank (docs/design/reads.md#ranked-reads).
  *
  * A rank is a byte string that is computed from a row and compared with memcmp(). No rank is a
  * prefix of another, so the ranks of several orders can be concatenated into a sort key.

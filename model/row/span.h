@@ -1,4 +1,5 @@
-/* Spans: batches that consist of the live rows of many narrow partitions (docs/decisions/0089).
+/* Spans: batches that consist of the live rows of many narrow partitions
+ * (docs/design/reads.md#spans).
  *
  * Each input of a merge describes its next rows as an array of entries, which point to the rows
  * where they are stored. The arrays are merged by their tokens. Keys are compared only where tokens

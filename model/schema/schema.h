@@ -1,8 +1,8 @@
 /* Schema snapshots, with their keyspaces and user types. Tables are defined in table.h.
  *
  * A schema is an immutable, reference-counted snapshot. Changes are ordered by the metadata log
- * (docs/decisions/0018), and the pure function model_schema_apply() in change.h turns each into a
- * new snapshot.
+ * (docs/design/membership.md#the-metadata-log), and the pure function model_schema_apply() in
+ * change.h turns each into a new snapshot.
  *
  * Names are exact, unquoted and case-sensitive; the CQL layer folds the case of unquoted
  * identifiers first. Everything that a snapshot points to is allocated in its arena. */

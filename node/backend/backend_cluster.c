@@ -373,7 +373,7 @@ static bool is_partly_refused(const struct node_session *session)
  * members are alive, and sends nothing to those reported dead. That report can be out of date, for
  * example during a rolling restart, so a write can fail although enough replicas are up. After
  * UNAVAILABLE, or a timeout of a write that is safe to repeat, the node therefore fetches the
- * liveness again and repeats the write (decision 51). */
+ * liveness again and repeats the write (docs/design/membership.md#liveness-in-sql-clients). */
 static int write_with_retry(struct node_session *session, const struct node_write_request *write,
                             struct base_err *err)
 {

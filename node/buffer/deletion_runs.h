@@ -1,4 +1,4 @@
-/* Runs of row deletions (docs/decisions/0122-deletion-runs.md).
+/* Runs of row deletions (docs/design/storage.md#deletion-runs).
  *
  * SQLite deletes the rows of a statement one at a time, in the order of their keys. A run is one
  * buffered mutation that collects such tombstones of one partition, all with the timestamp of the

@@ -1,6 +1,6 @@
-/* Transactions that outgrow their buffer (docs/decisions/0058-bulk-loads.md). In a standalone
- * store, the buffered writes move to temporary files, and COMMIT turns those into SSTables. All
- * functions run on the session's thread. */
+/* Transactions that outgrow their buffer (docs/design/storage.md#large-transactions). In a
+ * standalone store, the buffered writes move to temporary files, and COMMIT turns those into
+ * SSTables. All functions run on the session's thread. */
 #ifndef NODE_BUFFER_SPILL_H
 #define NODE_BUFFER_SPILL_H
 

@@ -1,6 +1,7 @@
-/* Checked commits (docs/decisions/0104, Rule 2). If a transaction writes a partition of which it
- * has read anything, all its writes become one model_transaction. That reads each such partition
- * once, over the union of the observed ranges, and writes only if every observation still holds.
+/* Checked commits (docs/design/transactions.md, Rule 2). If a transaction writes a partition of
+ * which it has read anything, all its writes become one model_transaction. That reads each such
+ * partition once, over the union of the observed ranges, and writes only if every observation still
+ * holds.
  *
  * A commit passes through these steps, in the order of the file:
  *  - Planning sorts the mutations by partition, and lists the observations of each. A commit

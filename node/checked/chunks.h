@@ -1,7 +1,7 @@
 /* Unlogged mode gives up atomicity, and writes a transaction to a cluster in chunks as its buffer
- * fills (docs/decisions/0166). A chunk that meets a busy cluster is sent again. A blind chunk,
- * which depends on no read, can be in flight while the session builds the next. All functions run
- * on the session's thread. */
+ * fills (docs/design/transactions.md#statements-on-many-rows). A chunk that meets a busy cluster is
+ * sent again. A blind chunk, which depends on no read, can be in flight while the session builds
+ * the next. All functions run on the session's thread. */
 #ifndef NODE_CHECKED_CHUNKS_H
 #define NODE_CHECKED_CHUNKS_H
 

@@ -1,8 +1,8 @@
 /* The reads of a write statement outside BEGIN in a cluster. SQLite cannot run such a statement
  * again, so it waits for other writers before it reads: the read takes the Paxos promise of its
  * partition and keeps it for the commit, like a write lock (model_transaction.hold,
- * docs/decisions/0107). The commit is checked like any other, so a promise that has expired costs
- * at most a conflict. All functions run on the session's thread. */
+ * docs/design/transactions.md#contention). The commit is checked like any other, so a promise that
+ * has expired costs at most a conflict. All functions run on the session's thread. */
 #ifndef NODE_CHECKED_HELD_READS_H
 #define NODE_CHECKED_HELD_READS_H
 

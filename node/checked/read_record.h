@@ -1,5 +1,5 @@
 /* The record of what a transaction has read from a cluster, which its commit checks in the
- * partitions that it writes (docs/decisions/0104, Rule 2). README.md defines its terms. All
+ * partitions that it writes (docs/design/transactions.md, Rule 2). README.md defines its terms. All
  * functions run on the session's thread, except that nodei_digest_row() is pure. */
 #ifndef NODE_CHECKED_READ_RECORD_H
 #define NODE_CHECKED_READ_RECORD_H

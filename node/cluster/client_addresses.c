@@ -1,6 +1,7 @@
 /* Persistent cache of each member's last known CQL address. It lets system.peers list a member that
- * is down, even if this node has not had contact with it since starting (docs/decisions/0013).
- * The cache also records when each member began to serve, for which a graceful stop may wait.
+ * is down, even if this node has not had contact with it since starting
+ * (docs/design/membership.md#client-addresses). The cache also records when each member began to
+ * serve, for which a graceful stop may wait.
  *
  * Invariants:
  *  1. Only an address that the member itself announced by gossip is cached. The entry stays until

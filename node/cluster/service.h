@@ -113,9 +113,10 @@ struct node_client_stats_ops {
 };
 
 /* Returns true while a graceful stop should be postponed, because this node's CQL clients may not
- * have reconnected to a peer that has just started (docs/decisions/0013). The caller repeats the
- * call every NODE_DRIVER_WAIT_POLL_NS, and then drains the node. The result is false at the latest
- * five seconds after the first call. The wait is logged. May be called from any thread. */
+ * have reconnected to a peer that has just started (docs/design/membership.md#graceful-stops). The
+ * caller repeats the call every NODE_DRIVER_WAIT_POLL_NS, and then drains the node. The result is
+ * false at the latest five seconds after the first call. The wait is logged. May be called from any
+ * thread. */
 bool node_must_wait_for_drivers(struct node *node);
 #define NODE_DRIVER_WAIT_POLL_NS 50000000
 

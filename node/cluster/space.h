@@ -1,5 +1,6 @@
-/* A member's budget of disk space (docs/decisions/0141). It sizes the reserve (node/os/reserve.h),
- * tells replication/ how much may still be written, and reclaims space when the disk is full. */
+/* A member's budget of disk space (docs/design/ordinary-tables.md#a-full-disk). It sizes the
+ * reserve (node/os/reserve.h), tells replication/ how much may still be written, and reclaims space
+ * when the disk is full. */
 #ifndef NODE_CLUSTER_SPACE_H
 #define NODE_CLUSTER_SPACE_H
 

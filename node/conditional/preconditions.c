@@ -3,8 +3,8 @@
  *
  * A precondition is a test of the row that a buffered mutation writes, which the commit repeats:
  * the row must still be absent, or must still have the values that the transaction has read from it
- * (docs/decisions/0081). The commit runs a lightweight transaction for each partition with a
- * precondition, and reports a partial write if one of them fails.
+ * (docs/design/transactions.md#plain-cql). The commit runs a lightweight transaction for each
+ * partition with a precondition, and reports a partial write if one of them fails.
  *
  * Invariants:
  *  1. session->conditional.preconditions is in the order of the buffer. Their number is part of

@@ -37,7 +37,7 @@ struct node_config {
     /* If the store has only been read, the last release may suspend the node instead of closing it.
      * The directory is unlocked and no file changes afterwards, but the node's memory, descriptors
      * and a thread remain for a quarter of a second, in which another node_open() is much cheaper
-     * (docs/decisions/0094). */
+     * (docs/design/reads.md#connections-to-an-embedded-store). */
     bool may_suspend;
     /* The caller will not write: nothing in the directory is created or changed, and no write
      * permission is needed. node_prepare_write lifts this (docs/decisions/0041). */

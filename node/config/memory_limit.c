@@ -1,4 +1,4 @@
-/* Divides memory_limit among the caches, memtables and buffers (docs/decisions/0093).
+/* Divides memory_limit among the caches, memtables and buffers (docs/design/storage.md#memory).
  *
  * The budget is the limit less a reserve for code, stacks and the allocator's free lists. Each
  * consumer gets a share of it, up to the size beyond which it gains nothing, and the block cache

@@ -1,4 +1,5 @@
-/* The token ranges that a node has gained while it ships its commit log (docs/decisions/0162).
+/* The token ranges that a node has gained while it ships its commit log
+ * (docs/design/backups.md#range-movements).
  *
  * A node gains a range when it begins to serve reads of it. An earlier backup of the node may have
  * stale rows there, and the commit log lacks the streamed ones. The two together still have the

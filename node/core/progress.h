@@ -1,6 +1,6 @@
 /* The file store/PROGRESS records how far the store has advanced: the last applied metadata epoch
  * and the end of the commit log. A start compares them with the catalog and the commit log, and so
- * detects that one of those was replaced by an older copy (docs/decisions/0046,
+ * detects that one of those was replaced by an older copy (docs/design/storage.md#corruption,
  * docs/formats/data_directory.md).
  *
  * Both numbers are lower bounds. They are written after the state that they describe is durable, so

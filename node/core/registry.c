@@ -12,7 +12,8 @@
  *     consistent (node/fork.c). The child keeps the same nodes, except for temporary ones, which
  *     end with their process.
  *  3. A SUSPENDED node has no references and no lock on its directory, and changes no file. The
- *     thread that moves it to OPENING or CLOSING has it to itself (docs/decisions/0094). */
+ *     thread that moves it to OPENING or CLOSING has it to itself
+ *     (docs/design/reads.md#suspending-a-store). */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>

@@ -1,4 +1,5 @@
-/* Removes stale data that could resurrect deleted rows (docs/decisions/0044-outdated-replicas.md).
+/* Removes stale data that could resurrect deleted rows
+ * (docs/design/membership.md#outdated-replicas).
  *
  * A node's rows in a range are stale if it may have missed deletions whose tombstones have been
  * purged. That happens in three cases:

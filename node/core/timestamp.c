@@ -7,7 +7,8 @@
  *
  * The file may be stale, for example after its disk was unplugged. That matters only if the clock
  * has also stepped back, so the catalog records the clock offset: how far the timestamps are ahead
- * of the monotonic clock. The offset changes only at a reboot or a step (docs/decisions/0127).
+ * of the monotonic clock. The offset changes only at a reboot or a step
+ * (docs/design/storage.md#small-devices).
  *
  * Several processes may use one data directory. Its owner holds the lock and persists the limits.
  * The others take timestamps from a counter in memory that they share with the owner.

@@ -1,5 +1,5 @@
 /* Timestamp floors, which confine a clock that was ahead to the tables that were written under it
- * (docs/decisions/0103).
+ * (docs/design/transactions.md#timestamp-floors).
  *
  * The node's timestamp counter (timestamp.c) never goes back while it is in use, because validation
  * and bookkeeping depend on its order. Normally a write takes its timestamp from the counter, and

@@ -110,7 +110,7 @@ enum node_read_scope {
 };
 enum { NODE_STATEMENT_READS_MAX = 16 };
 
-/* How a read protects the writes that may depend on it (docs/decisions/0081). */
+/* How a read protects the writes that may depend on it (docs/design/transactions.md#plain-cql). */
 enum node_tracking {
     NODE_TRACK_NONE,     /* no write of the same transaction can follow */
     NODE_TRACK_RECORDED, /* the commit fails if it writes a row that has changed since the read */

@@ -1,6 +1,6 @@
 /* The process-wide cache of descriptors for the files that are opened with BASE_OPEN_CACHED
- * (docs/decisions/0080). It closes descriptors that have not been used recently, and opens their
- * files again by path when they are needed.
+ * (docs/design/storage.md#file-descriptors). It closes descriptors that have not been used
+ * recently, and opens their files again by path when they are needed.
  *
  * The cache holds a quarter of the soft RLIMIT_NOFILE, or $RINGLET_OPEN_FILES_MAX descriptors. Only
  * descriptors that are in use or pinned can exceed that. All functions are thread-safe. */

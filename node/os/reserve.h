@@ -1,4 +1,5 @@
-/* Disk space that a member sets aside for the work that frees a full disk (docs/decisions/0141).
+/* Disk space that a member sets aside for the work that frees a full disk
+ * (docs/design/ordinary-tables.md#a-full-disk).
  *
  * The space is allocated to the file DIR/reserve, which has no contents. An operation of the
  * owner's file system that finds the disk full shrinks that file a little and is repeated, so

@@ -1,4 +1,5 @@
-/* Support for SQL connections whose main database is a keyspace (docs/decisions/0144). */
+/* Support for SQL connections whose main database is a keyspace
+ * (docs/design/ordinary-tables.md#urls). */
 #ifndef NODE_QUERY_KEYSPACE_H
 #define NODE_QUERY_KEYSPACE_H
 

@@ -1,5 +1,5 @@
 /* Makes the commits of a standalone store take effect in their order
- * (docs/decisions/0106-commit-order.md).
+ * (docs/design/transactions.md#commit-order).
  *
  * A mutation gets its timestamps when its statement runs. Its commit is late if the store by then
  * has newer data under it. A late commit is redated: its timestamps are raised to the present,

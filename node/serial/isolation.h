@@ -1,6 +1,7 @@
-/* A session's side of serializable transactions in a standalone store (docs/decisions/0104). It
- * decides how long the session keeps its snapshot, records its reads, and asks for locks. The
- * store's owner does the rest (node/serial/conflict/conflict.h). In a cluster there is no snapshot.
+/* A session's side of serializable transactions in a standalone store
+ * (docs/design/transactions.md). It decides how long the session keeps its snapshot, records its
+ * reads, and asks for locks. The store's owner does the rest (node/serial/conflict/conflict.h). In
+ * a cluster there is no snapshot.
  *
  * A session has one snapshot. It takes it at its first read, and keeps it while a statement holds
  * it or a transaction is open. All functions run on the session's thread. */

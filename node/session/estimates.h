@@ -1,5 +1,5 @@
-/* What a query planner can learn about a session's data (docs/decisions/0137). This header extends
- * node/client.h. Call its functions on the session's thread. */
+/* What a query planner can learn about a session's data (docs/design/reads.md#size-estimates). This
+ * header extends node/client.h. Call its functions on the session's thread. */
 #ifndef NODE_SESSION_ESTIMATES_H
 #define NODE_SESSION_ESTIMATES_H
 

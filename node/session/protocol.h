@@ -1,7 +1,7 @@
 /* The protocol of a transaction. The backend says where the data is, and the protocol says how
- * conflicts are found (docs/decisions/0104). A session chooses it at its first read or write, and
- * keeps it until a node takes over the data directory or leaves it (protocol.c). All functions run
- * on the session's thread. */
+ * conflicts are found (docs/design/transactions.md). A session chooses it at its first read or
+ * write, and keeps it until a node takes over the data directory or leaves it (protocol.c). All
+ * functions run on the session's thread. */
 #ifndef NODE_SESSION_PROTOCOL_H
 #define NODE_SESSION_PROTOCOL_H
 

@@ -1,6 +1,6 @@
 /* What a reader needs in order to keep the results of remote reads, or to open reads before it
- * knows that it needs them (docs/decisions/0138), or to repeat a local read for other keys. All
- * functions run on the session's thread. */
+ * knows that it needs them (docs/design/reads.md#grouped-lookups), or to repeat a local read for
+ * other keys. All functions run on the session's thread. */
 #ifndef NODE_SESSION_REUSE_H
 #define NODE_SESSION_REUSE_H
 

@@ -1,5 +1,5 @@
 /* Deltas: the commits of a replicated database cross between two data centres only once
- * (docs/decisions/0165-distant-leaders.md).
+ * (docs/design/ordinary-tables.md#several-data-centres).
  *
  * A commit travels in its writer's request, in a CHAIN, in the write of that value, and in the
  * following CHAINs until it is durable. The replicas therefore keep the latest CHAIN and the latest

@@ -1,4 +1,4 @@
-/* The fences of the local store, as replication sees them (decision 47).
+/* The fences of the local store, as replication sees them (docs/design/storage.md#healing).
  *
  * A fence quarantines a key range of a table in which this replica may have lost data, for example
  * in a corrupt SSTable. This file keeps a copy of the store's list. The subsystems react to changes

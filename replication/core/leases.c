@@ -1,6 +1,7 @@
-/* A member's record of the schema leases that it has granted (docs/decisions/0054). A lease lets
- * another node rely on the schema of the current epoch for `schema_lease_ns`, so a schema change is
- * not confirmed until the leases for earlier epochs have expired. */
+/* A member's record of the schema leases that it has granted
+ * (docs/design/membership.md#schema-leases). A lease lets another node rely on the schema of the
+ * current epoch for `schema_lease_ns`, so a schema change is not confirmed until the leases for
+ * earlier epochs have expired. */
 #include "replication/core/core.h"
 #include "replication/replication.h"
 

@@ -1,5 +1,5 @@
-/* Recovery without a running cluster, for restores (docs/decisions/0065) and for a standalone store
- * that follows a node.
+/* Recovery without a running cluster, for restores (docs/design/backups.md) and for a standalone
+ * store that follows a node.
  *
  * The input is the stores of some members at one instant, which include a replica of every quorum.
  * The functions find the mutations that the members would write after a restart from that state.

@@ -379,7 +379,8 @@ struct repl_config {
     const char *release;
     uint64_t slow_timeout_ns; /* slow_query_log_timeout, which a member tells its clients */
     /* How long a liveness report lets a coordinator-only node rely on its schema, and thus how long
-     * a schema change may be delayed (docs/decisions/0054). 0 disables leases. */
+     * a schema change may be delayed (docs/design/membership.md#schema-leases). 0 disables
+     * leases. */
     uint64_t schema_lease_ns;
     /* The factor for the leases and recovery delays of Paxos, which is 1 except in tests. It must
      * be the same on all nodes, or a transaction that has committed may be reported as aborted. */

@@ -3,7 +3,8 @@
  * A store acknowledges a write once it is in the commit log, which the periodic mode syncs later.
  * A record that protects a write (an accepted Paxos value, a batchlog entry, a hint) may therefore
  * not be deleted on the strength of an acknowledgment. Its owner collects the acknowledgments in a
- * barrier, and deletes the record only if the barrier succeeds (decision 99).
+ * barrier, and deletes the record only if the barrier succeeds
+ * (docs/design/storage.md#sync-barriers).
  *
  * All functions must be called inside an event. */
 #ifndef REPLICATION_CORE_SYNC_H

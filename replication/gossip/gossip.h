@@ -82,7 +82,7 @@ extern const struct repli_subsystem repli_snitch_subsystem;
 /* Returns false after a start, until this node has caught up with its peers' metadata epoch or has
  * stopped waiting for them. The node may have missed a TRUNCATE while it was down. On learning of
  * it, the node discards everything that it accepted under an earlier epoch, so it must acknowledge
- * no write until then (docs/decisions/0006-truncate-by-epoch.md). No event announces the change:
+ * no write until then (docs/design/storage.md#truncate). No event announces the change:
  * call it again every REPLI_CATCH_UP_POLL_NS. Always returns true on a coordinator-only node. */
 bool repli_gossip_allows_writes(struct repl *repl);
 #define REPLI_CATCH_UP_POLL_NS UINT64_C(5000000)

@@ -1,5 +1,5 @@
 /* Detects that this member's data directory was rolled back to a copy that lacks some of its Paxos
- * votes (docs/decisions/0150-rolled-back-replicas.md). Only members call these functions, on the
+ * votes (docs/design/membership.md#forgotten-votes). Only members call these functions, on the
  * event loop's thread. */
 #ifndef REPLICATION_GOSSIP_ROLLBACK_H
 #define REPLICATION_GOSSIP_ROLLBACK_H

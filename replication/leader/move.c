@@ -1,5 +1,6 @@
-/* The choice of the data centre in which the leader runs (docs/decisions/0165). It follows the
- * commits, and otherwise stays where it is. These rules only route requests. */
+/* The choice of the data centre in which the leader runs
+ * (docs/design/ordinary-tables.md#several-data-centres). It follows the commits, and otherwise
+ * stays where it is. These rules only route requests. */
 #include <inttypes.h>
 
 #include "replication/leader/leader_private.h"

@@ -1,4 +1,5 @@
-/* Confinement of keyspaces to their data centres (docs/decisions/0085-default-replication.md).
+/* Confinement of keyspaces to their data centres
+ * (docs/design/membership.md#the-default-replication).
  *
  * SimpleStrategy, and NetworkTopologyStrategy with the option `replication_factor`, place replicas
  * on any node that joins. The first node of a data centre therefore rewrites such a replication to

@@ -18,10 +18,11 @@
  *  4. A change is sent to another contact only if the previous one certainly proposed nothing.
  *  5. A client request that finds too few live replicas does not fail at once, because the liveness
  *     report may be old. It first waits for a newly requested report
- *     (repli_coordinator_only_await_liveness(), docs/decisions/0051).
+ *     (repli_coordinator_only_await_liveness(), docs/design/membership.md#liveness-in-sql-clients).
  *  6. A liveness report is also a schema lease: for a short time, the cluster confirms no schema
  *     change beyond the report's epoch, so the node may use its schema without asking. Only
- *     statements renew the lease (repli_coordinator_only_await_schema(), docs/decisions/0054).
+ *     statements renew the lease (repli_coordinator_only_await_schema(),
+ *     docs/design/membership.md#schema-leases).
  *  7. The node never follows another cluster that appears at a contact's address. Such a contact
  *     counts as failed, and grants no lease. */
 #include "base/log.h"

@@ -1,4 +1,4 @@
-/* Detection of diverged metadata logs (docs/decisions/0049).
+/* Detection of diverged metadata logs (docs/design/membership.md#diverged-logs).
  *
  * Paxos keeps logs equal only while the voters keep their state. After a restore from backups of
  * different ages, two nodes can have different entries for one epoch. Every entry contains a random

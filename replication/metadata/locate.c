@@ -1,4 +1,5 @@
-/* Discovery of members that have restarted at other addresses (docs/decisions/0048).
+/* Discovery of members that have restarted at other addresses
+ * (docs/design/membership.md#node-identity).
  *
  * While a member is down or lags, this node keeps exchanging LOCATE with the seeds, with one live
  * member, and with any node that listens at the recorded address of a missing member. Both sides

@@ -314,8 +314,8 @@ struct repli_freshness {
     uint64_t wanted_epoch;    /* an epoch that a live member has reached */
     uint64_t wanted_since_ns; /* monotonic: when that became known */
     /* This member's lease on its schema, which is the period after an epoch check in which it
-     * relies on the schema without checking again (docs/decisions/0054). The probes are ECHO
-     * requests for other members' epochs. Times are monotonic. */
+     * relies on the schema without checking again (docs/design/membership.md#schema-leases). The
+     * probes are ECHO requests for other members' epochs. Times are monotonic. */
     struct repli_call probes[3];
     struct repli_timer renewal_timer; /* armed while it is the only member of its data centre */
     uint64_t probed_ns;               /* when the latest probes were sent */

@@ -1,5 +1,5 @@
 /* The reachability check. Before a node takes over ranges or records a new address, it requests
- * that the members connect to it (docs/decisions/0048).
+ * that the members connect to it (docs/design/membership.md#node-identity).
  *
  * Connections are one-way. A node with a wrong certificate, a wrong broadcast address or a firewall
  * in front of it can fetch the log, propose changes and stream rows, although no other node can

@@ -4,13 +4,14 @@
  *
  * Each member is sent an ECHO. It carries this node's epoch, and the receiver responds only after
  * it has reached that epoch (replication/core/rpc.c). Every member, including this one, also waits
- * for the schema leases that it granted before the change (docs/decisions/0054).
+ * for the schema leases that it granted before the change
+ * (docs/design/membership.md#schema-leases).
  *
  * A statement that finds its work done, as with IF NOT EXISTS, waits in the same way, because the
  * change that did the work may still be on its way. Its `model_change` has kind 0.
  *
  * TRUNCATE has stricter rules, because a replica that has not applied it still returns the old rows
- * and acknowledges writes that it will discard (docs/decisions/0006-truncate-by-epoch.md). As in
+ * and acknowledges writes that it will discard (docs/design/storage.md#truncate). As in
  * Cassandra, it succeeds only if every replica has confirmed it.
  *
  * Invariant: every agreement has an RPC or its timer pending, and ends in the event that completes

@@ -1,5 +1,6 @@
-/* Streams the records of completed Paxos rounds to a new replica of a range (decision 47). A record
- * holds the last ballot of a partition whose value a majority has written.
+/* Streams the records of completed Paxos rounds to a new replica of a range
+ * (docs/design/storage.md#lost-paxos-state). A record holds the last ballot of a partition whose
+ * value a majority has written.
  *
  * Suppose that a replica accepts a value that is never chosen, and is then down while a later round
  * completes on the other replicas. When it returns, it reports its old value to the next proposer.

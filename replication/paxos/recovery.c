@@ -1,4 +1,4 @@
-/* Recovery of a Paxos acceptor that has lost state (decision 47).
+/* Recovery of a Paxos acceptor that has lost state (docs/design/storage.md#lost-paxos-state).
  *
  * This is unrelated to a recovery round (proposer.c), which completes one partition's open value.
  *

@@ -161,7 +161,7 @@ bool repli_round_lacks_space(struct repl *repl, struct repli_round *r, struct re
 }
 
 /* A read has no ballot, so it cannot rule out a value that only a minority has accepted. Only a
- * later chosen round does (decision 27). */
+ * later chosen round does (docs/design/transactions.md#the-response-after-two-round-trips). */
 const char *repli_effect_describe(enum repli_effect effect)
 {
     if (effect == REPLI_EFFECT_POSSIBLE)

@@ -1,4 +1,4 @@
-/* Multi-partition transactions (decisions 36 and 107): one Paxos round per partition, run in
+/* Multi-partition transactions (docs/design/transactions.md): one Paxos round per partition, in
  * lockstep. This file sends the rounds of each phase, counts their votes, and writes the result.
  *
  *  1. PREPARE (first round trip). In each partition a majority promises and returns its rows. No

@@ -1,5 +1,5 @@
 /* Agreed dead ranges, which let a read at a quorum skip removed rows
- * (docs/decisions/0063-dead-ranges.md).
+ * (docs/design/reads.md#agreed-ranges).
  *
  * When a fetch has put a long gap on a quorum, its coordinator proposes the gap to the replicas.
  * Each reads it again, and agrees if it finds the same hash (model/page/gaps.h). It then omits that

@@ -1,4 +1,4 @@
-/* Rank limits in coordinated reads (model/row/rank.h, docs/decisions/0090).
+/* Rank limits in coordinated reads (model/row/rank.h, docs/design/reads.md#ranked-reads).
  *
  * Each replica returns its own first rows. If the pages are equal, they are the first rows of the
  * merged data too, because a row's winning cell is on some replica. Otherwise the union of their

@@ -1,4 +1,4 @@
-/* Monotonic reads of a range that is moving to other replicas (docs/decisions/0094).
+/* Monotonic reads of a range that is moving to other replicas (docs/design/reads.md#moving-ranges).
  *
  * A write that arrives after a new replica has copied the range may reach a majority of the
  * previous replicas, but not of the future ones. A read that returns it must therefore also compare

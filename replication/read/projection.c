@@ -1,11 +1,12 @@
 /* Column projection. Chooses the columns whose values the replicas put into their pages and
- * digests (docs/decisions/0071).
+ * digests (docs/design/reads.md#reads-in-a-cluster).
  *
  * A projected page is returned only if no other replica's response differs from it. It is never
  * merged, so read repair cannot write a value that was omitted (fetch.c).
  *
- * This file also decides whether a page may contain columnar blocks (docs/decisions/0068). Replicas
- * with equal data have different blocks, so they compare content digests (docs/decisions/0092). */
+ * This file also decides whether a page may contain columnar blocks
+ * (docs/design/reads.md#batches-in-pages). Replicas with equal data have different blocks, so they
+ * compare content digests (docs/design/reads.md#content-digests). */
 #include "replication/read/read_private.h"
 
 /* A content digest of rows costs more than a digest of their bytes, so this many pages go without

@@ -344,8 +344,8 @@ bool repli_agreement_restrict(struct repli_fetch *f);
 /* Tells the replicas of the largest gap in the result of a fetch, if skipping it would pay. The
  * fetch has its `page` and `end`, and still has its contacts. Nothing waits for the replicas. */
 void repli_agreement_propose(struct repli_fetch *f);
-/* Agrees on the gap that a request proposes, if the replica's finished page is that gap. The store's
- * source must still be open. */
+/* Agrees on the gap that a request proposes, if the replica's finished page is that gap. The
+ * store's source must still be open. */
 void repli_agreement_check_gap(struct repli_replica_read *r);
 /* Adds the replica's omissions to its response. Fails with NOMEM or LIMIT. */
 BASE_MUST int repli_agreement_put_omissions(struct repli_replica_read *r);

@@ -1,5 +1,5 @@
 /* Refetching: restores a fenced key range, one in which this replica may have lost data, from the
- * other replicas (decision 47).
+ * other replicas (docs/design/storage.md#healing).
  *
  * A range is refetched in segments. Within a segment the set of replicas is constant, and each
  * replica is either fenced in all of its tokens or in none. */

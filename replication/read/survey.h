@@ -1,5 +1,5 @@
 /* Surveys, which read many token ranges with one request to each node, and then compare the rows
- * that the replicas of each range have returned (docs/decisions/0139).
+ * that the replicas of each range have returned (docs/design/reads.md#surveys).
  * Everything here runs on the event loop. */
 #ifndef REPLICATION_READ_SURVEY_H
 #define REPLICATION_READ_SURVEY_H

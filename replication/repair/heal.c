@@ -1,4 +1,4 @@
-/* Automatic recovery from local data corruption, called healing (decision 47).
+/* Automatic recovery from local data corruption, called healing (docs/design/storage.md#healing).
  *
  * A fence is the store's durable record of a key range in which this replica may have lost data.
  * Healing restores the range from other replicas and removes the fence. It works on one fence at a

@@ -1,5 +1,5 @@
 /* Detects a start from an old copy of the data directory, such as a backup, and has the node
- * rebuilt from the other replicas (docs/decisions/0044-outdated-replicas.md).
+ * rebuilt from the other replicas (docs/design/membership.md#outdated-replicas).
  *
  * The metadata log records each member's last complete repair as `repaired_s`, and only a member
  * itself advances its own. The lowest of them is the purge horizon: older tombstones may be purged.

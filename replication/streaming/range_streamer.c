@@ -395,8 +395,9 @@ static void prepare(struct repli_keyspace_scan *scan)
 /* Handles a source that reports corruption which it cannot repair. If it is the range's only
  * previous replica and remains a replica, waiting would block the move forever. This function then
  * fences the uncopied rest of the range in the local store, so that the scan can skip it and the
- * move can finish. Healing later fetches the keys that the source can still read (decision 47).
- * Returns false if the copy has to wait for the source instead. */
+ * move can finish. Healing later fetches the keys that the source can still read
+ * (docs/design/storage.md#healing). Returns false if the copy has to wait for the source
+ * instead. */
 static bool fence_remaining_tokens(struct repli_copy *copy)
 {
     const struct repli_keyspace_scan *scan = &copy->scan;

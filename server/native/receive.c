@@ -241,7 +241,7 @@ static void poll_later(struct serveri_native_conn *conn)
 }
 
 /* Returns true, and makes the connection wait, if this node must first confirm that it has not
- * missed a schema change (docs/decisions/0054). */
+ * missed a schema change (docs/design/membership.md#schema-leases). */
 static bool wait_for_schema(struct serveri_native_conn *conn)
 {
     struct serveri_native *native = conn->native;

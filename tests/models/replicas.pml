@@ -1,5 +1,5 @@
 /* Changes of the replicas of one range (ring/moves.c and replication/streaming/), while one write
- * is in flight. The model asserts the rule of decision 152: once a quorum has acknowledged the
+ * is in flight. The model asserts the rule of docs/design/membership.md#new-quorums: once a quorum has acknowledged the
  * write, every quorum that may serve has it, unless a loss has taken it from all read replicas.
  *
  * The range begins with RF of the NODES nodes. CHANGES times, it gets any other target, which

@@ -319,7 +319,8 @@ static void draw_index_scene(struct run *r, struct rng *rng)
     r->world.config.hinted_handoff_enabled &= rng_one_in(rng, 4);
 }
 
-/* Replicas miss many writes and agree on short gaps, so that they often differ in what they omit. */
+/* Replicas miss many writes and agree on short gaps, so that they often differ in what they
+ * omit. */
 static void draw_queue_scene(struct run *r, struct rng *rng)
 {
     struct cluster_options *o = &r->world;

@@ -326,7 +326,7 @@ static void raise_least(struct atom_checker *j, const struct effect *e, const st
 
 /* Returns whether a write from before a quorum recovery must be visible to the read. If a
  * survivor has it, every replica has it after a repair, and every quorum at once if a quorum has
- * acknowledged it (decision 152). */
+ * acknowledged it (docs/design/membership.md#new-quorums). */
 static bool is_kept(const struct atom_checker *j, const struct cm_op *op)
 {
     const bool quorums_meet = j->model->counts_losses && op->strength.majority &&

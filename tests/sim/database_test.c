@@ -137,7 +137,7 @@ static void expect_objects(size_t expected)
 
 TEST_GROUP(.setup = set_up, .teardown = tear_down, .timeout_s = 120);
 
-/* The table of requests in docs/decisions/0131. */
+/* The table of requests in docs/design/ordinary-tables.md#queueing-without-a-leader. */
 
 TEST(reading_creates_nothing)
 {

@@ -307,8 +307,8 @@ void __wrap_repli_rollback_note_vote(struct repl *repl)
     __real_repli_rollback_note_vote(repl);
 }
 
-/* Copies a member's directory, and lets its peers learn of a later vote. Decision 150 promises
- * nothing about a more recent copy. */
+/* Copies a member's directory, and lets its peers learn of a later vote.
+ * docs/design/membership.md#forgotten-votes promises nothing about a more recent copy. */
 static struct ca_backup take_old_copy(struct run *run)
 {
     struct cluster_world *w = &run->w;

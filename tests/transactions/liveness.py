@@ -3,7 +3,7 @@ from clients import BUSY, CONFLICT, DIED, UNKNOWN
 from rules import ClusterTransaction, overlap
 from serial import Violation
 
-HOLD_NS = 10**9  # In a cluster, a statement that takes longer may lose its turn (docs/decisions/0107).
+HOLD_NS = 10**9  # In a cluster, a statement that takes longer may lose its turn (docs/design/transactions.md#contention).
 
 
 class UnexpectedRefusal(Violation):

@@ -138,7 +138,8 @@ struct vtabi_host {
     struct vtabi_partitioned *partitioned; /* NULL unless the main database is replicated */
     struct vtabi_alias *aliases;           /* see vtab/schema/aliases.h */
     const sqlite3_module *alias_module;    /* their methods */
-    /* The keyspace's hash when SQLite first connected an alias for its current schema, if it has. */
+    /* The keyspace's hash when SQLite first connected an alias for its current schema, if it
+     * has. */
     uint64_t aliases_hash;
     bool has_connected_alias;
     bool has_triggers;       /* the replicated main database has some */

@@ -1,6 +1,6 @@
 /* Mixed transactions, which write both partitioned tables and a replicated database
- * (docs/decisions/0132). Their rows commit first, and the pages may then fail. No row is lost,
- * because the rows are durable by then and none of them is a deletion.
+ * (docs/design/ordinary-tables.md#the-mirror). Their rows commit first, and the pages may then
+ * fail. No row is lost, because the rows are durable by then and none of them is a deletion.
  *
  * The rules apply to every replicated database and every link of a connection, except the temporary
  * store. A refusal is INVALID. */

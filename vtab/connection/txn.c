@@ -880,7 +880,7 @@ static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *
         return SQLITE_NOMEM;
     *table = (struct enlist_table){.host = host};
     vtabi_host_acquire(host);
-    table->host->sentinel.keeper_count++;
+    table->host->sentinel.holder_count++;
     *out = &table->base;
     return SQLITE_OK;
 }
@@ -948,7 +948,7 @@ static int enlist_disconnect(sqlite3_vtab *vtab)
     if (((struct enlist_table *)vtab)->has_begun)
         (void)enlist_rollback(vtab);
 
-    vtabi_txn_sentinel_remove_keeper(&host->sentinel, host->db);
+    vtabi_txn_sentinel_remove_holder(&host->sentinel, host->db);
     vtabi_host_release(host);
     sqlite3_free(vtab);
     return SQLITE_OK;

@@ -73,7 +73,7 @@ BASE_MUST int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *tab
 /* Returns CONDITION, with SQLite's message for a primary key of the bound table that exists. */
 int vtabi_report_duplicate_key(const struct vtabi_table *table, struct base_err *err);
 /* Call it before the first write to a table that the current transaction has created. SQLite sends
- * such a table no xBegin, and no xRollbackTo until it has been told of a savepoint, which this
+ * such a table no xBegin, and no xRollbackTo until it has seen a savepoint, which this
  * function brings about. Returns an SQLite result code. */
 int vtabi_txn_begin_created(sqlite3_vtab *vtab);
 /* Registers ringlet_enlist, an internal table through which a link joins the SQL transaction when

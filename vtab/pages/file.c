@@ -463,7 +463,8 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
                             err));
 
     /* A turn would create Ringlet's tables on another server, and apply their rules. These two
-     * statements lock the database even for partitioned tables alone (docs/decisions/0172). */
+     * statements lock the database even for partitioned tables alone
+     * (docs/design/ordinary-tables.md#what-the-database-stores). */
     file->defers_turn =
         file->was_empty && node_is_cql_only(file->config.node) && !file->is_retry &&
         (vtabi_is_running(*file->db, "CREATE VIRTUAL") || vtabi_is_running(*file->db, "BEGIN"));

@@ -1,4 +1,5 @@
-/* Lets SQLite resolve names without a majority of the replicas (docs/decisions/0164).
+/* Lets SQLite resolve names without a majority of the replicas
+ * (docs/design/ordinary-tables.md#names-from-the-local-replicas).
  *
  * SQLite locks the main database to load its schema, and to check that schema after it has failed
  * to find a name. Both happen even for a statement that uses only partitioned tables.

@@ -1,5 +1,5 @@
-/* The cost model (docs/decisions/0137). It prices a plan that plan.c has chosen, so an estimate
- * affects only SQLite's choice among plans, such as the order of a join. */
+/* The cost model (docs/design/reads.md#size-estimates). It prices a plan that plan.c has chosen, so
+ * an estimate affects only SQLite's choice among plans, such as the order of a join. */
 #ifndef VTAB_PLAN_COST_H
 #define VTAB_PLAN_COST_H
 

@@ -95,7 +95,8 @@ enum vtabi_op vtabi_choose_filter_op(const struct planner *p, int i);
 void vtabi_consume_order_by(struct planner *p);
 /* Returns the value of vtabi_plan.shape, which is the same for all join orders. */
 uint32_t vtabi_compute_shape(const struct planner *p);
-/* Consumes the ORDER BY of a scan if an index can find its first rows (docs/decisions/0090). */
+/* Consumes the ORDER BY of a scan if an index can find its first rows
+ * (docs/design/reads.md#ranked-reads). */
 void vtabi_consume_index_order(struct planner *p);
 /* Works like vtabi_plan_add_minimum() for the first clustering column that varies in a slice. */
 void vtabi_add_clustering_minimum(struct planner *p);

@@ -244,7 +244,7 @@ struct vtabi_output *vtabi_outputs_new(const struct vtabi_table *table);
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */
 BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
-/* Notes the rows that `part` has looked up and passed over before `live`, its next row or its end.
+/* Notes the rows that `part` has looked up and skipped before `live`, its next row or its end.
  * An INSERT of such a row is then checked like an UPDATE. Returns the same errors. */
 BASE_MUST int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
                                          const struct model_live_row *live, struct base_err *err);

@@ -1,6 +1,6 @@
 /* The lookups of a cursor that SQLite runs repeatedly on a remote table, as in a join or a
- * correlated subquery (docs/decisions/0138). lookups.c remembers and prefetches their results, and
- * forecast.c predicts their arguments. */
+ * correlated subquery (docs/design/reads.md#grouped-lookups). lookups.c remembers and prefetches
+ * their results, and forecast.c predicts their arguments. */
 #ifndef VTAB_READ_LOOKUPS_H
 #define VTAB_READ_LOOKUPS_H
 

@@ -1,5 +1,5 @@
 /* Tells the session what a cursor has read from a cluster, so that it can check the writes that
- * depend on it (docs/decisions/0081). Only cassandra:// needs this. */
+ * depend on it (docs/design/transactions.md#plain-cql). Only cassandra:// needs this. */
 #include "vtab/read/cursor.h"
 
 #include "model/type/key.h"

@@ -1,5 +1,5 @@
 /* The names by which the views and triggers of a replicated database reach its partitioned tables
- * (docs/decisions/0171).
+ * (docs/design/ordinary-tables.md#aliases).
  *
  * SQLite seeks the tables of a stored view or trigger only in its own database, and then among the
  * eponymous modules. An alias is such a module with the name of a table of the mirror. Its virtual

@@ -1,6 +1,7 @@
-/* The partitioned tables of a connection whose main database is replicated (docs/decisions/0132).
- * They are defined in a mirror (mirror.h) that is attached as "partitioned". SQLite treats it as a
- * file that another process changes, and so reloads it without the application's help. */
+/* The partitioned tables of a connection whose main database is replicated
+ * (docs/design/ordinary-tables.md#the-mirror). They are defined in a mirror (mirror.h) that is
+ * attached as "partitioned". SQLite treats it as a file that another process changes, and so
+ * reloads it without the application's help. */
 #ifndef VTAB_SCHEMA_PARTITIONED_H
 #define VTAB_SCHEMA_PARTITIONED_H
 
@@ -8,8 +9,9 @@
 
 #define VTABI_PARTITIONED "partitioned"
 
-/* The view by which every copy of a replicated database says what it lacks (docs/decisions/0172).
- * A dump of it must also load into a database that has the view already. */
+/* The view by which every copy of a replicated database says what it lacks
+ * (docs/design/ordinary-tables.md#what-the-database-stores). A dump of it must also load into a
+ * database that has the view already. */
 #define VTABI_NOTICE "ringlet_notice"
 #define VTABI_NOTICE_SQL                                                                           \
     "CREATE VIEW IF NOT EXISTS " VTABI_NOTICE " AS SELECT 'The partitioned tables and their rows " \

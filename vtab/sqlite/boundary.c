@@ -134,7 +134,7 @@ static sqlite3_stmt *take_statement(struct vtabi_txn_sentinel *sentinel, sqlite3
 static int lock_for_reading(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
     sqlite3_stmt *statement = take_statement(sentinel, db);
-    if (!statement && !sentinel->keeper_count)
+    if (!statement && !sentinel->holder_count)
         compile_pragma(db, "PRAGMA main.table_info(ringlet_enlist)"); /* connects that table */
     if (!statement && sqlite3_prepare_v2(db, LOCK_SQL, -1, &statement, NULL) != SQLITE_OK)
         return SQLITE_TXN_NONE;
@@ -142,16 +142,16 @@ static int lock_for_reading(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
     (void)sqlite3_step(statement);
     (void)sqlite3_reset(statement);
     const int lock = get_lock(db);
-    if (sentinel->keeper_count && lock > SQLITE_TXN_NONE)
+    if (sentinel->holder_count && lock > SQLITE_TXN_NONE)
         sentinel->statement = statement;
     else
         sqlite3_finalize(statement);
     return lock;
 }
 
-void vtabi_txn_sentinel_remove_keeper(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
+void vtabi_txn_sentinel_remove_holder(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
-    sentinel->keeper_count--;
+    sentinel->holder_count--;
     sqlite3_finalize(take_statement(sentinel, db));
 }
 

@@ -3,7 +3,8 @@
  * to the application.
  *
  * A sentinel is a lock on a private in-memory database, attached at first use. SQLite releases the
- * lock when the transaction ends. See docs/decisions/0039. */
+ * lock when the transaction ends. See
+ * docs/design/transactions.md#the-start-and-end-of-a-transaction. */
 #ifndef VTAB_SQLITE_BOUNDARY_H
 #define VTAB_SQLITE_BOUNDARY_H
 
@@ -29,14 +30,14 @@ struct vtabi_txn_sentinel {
      * kept only while the table ringlet_enlist is connected, which SQLite disconnects first. The
      * caller counts the connected instances. A host may finalize the statement at any time. */
     sqlite3_stmt *statement;
-    unsigned keeper_count;
+    unsigned holder_count;
 };
 
 /* Sets the sentinel in the current transaction. It cannot fail, but leaves is_exact false if the
  * connection does not allow the lock that is needed. It does not affect changes(). */
 void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
-/* Decrements `keeper_count` and finalizes the kept statement. Call it from xDisconnect. */
-void vtabi_txn_sentinel_remove_keeper(struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
+/* Decrements `holder_count` and finalizes the kept statement. Call it from xDisconnect. */
+void vtabi_txn_sentinel_remove_holder(struct vtabi_txn_sentinel *sentinel, sqlite3 *db);
 /* Returns true if the transaction in which the sentinel was set has ended, or if it was never set.
  * The result true is certain. The result false is certain only if the sentinel is exact. */
 bool vtabi_txn_sentinel_has_ended(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db);

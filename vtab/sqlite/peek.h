@@ -1,4 +1,4 @@
-/* Reads of a database file that leave no lock behind (docs/decisions/0127).
+/* Reads of a database file that leave no lock behind (docs/design/storage.md#small-devices).
  *
  * After BEGIN, a connection keeps every read lock until its transaction ends, and SQLite does not
  * call the busy handler when a reader tries to write. If xConnect read the file through the

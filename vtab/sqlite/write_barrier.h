@@ -1,4 +1,5 @@
-/* Orders the durability of a store with that of SQLite's files (docs/decisions/0103).
+/* Orders the durability of a store with that of SQLite's files
+ * (docs/design/transactions.md#the-order-of-syncs).
  *
  * SQLite does not tell a virtual table whether the transaction has changed a database file: it
  * opens a write transaction on the file for every write to a virtual table that is defined in it. A

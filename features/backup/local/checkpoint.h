@@ -1,5 +1,5 @@
-/* Checkpoints, from which backups are made (docs/decisions/0065). As in RocksDB, a checkpoint is a
- * data directory of its own, DIR/checkpoints/ID, whose SSTables are hard links. It has the node's
+/* Checkpoints, from which backups are made (docs/design/backups.md). As in RocksDB, a checkpoint is
+ * a data directory of its own, DIR/checkpoints/ID, whose SSTables are hard links. It has the node's
  * data at one instant, and is removed unless its lease is renewed.
  *
  * The caller chooses the ID, of up to BACKUPI_CHECKPOINT_ID_LEN_MAX letters, digits and hyphens.
@@ -24,8 +24,9 @@ enum {
 
 enum backup_checkpoint_kind {
     BACKUP_CHECKPOINT_FILES,
-    /* Only a position in the commit log, which the node then ships (docs/decisions/0148). Writing
-     * such a checkpoint yields its description and ends it. */
+    /* Only a position in the commit log, which the node then ships
+     * (docs/design/backups.md#continuous-backups). Writing such a checkpoint yields its description
+     * and ends it. */
     BACKUP_CHECKPOINT_MARK,
 };
 

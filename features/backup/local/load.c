@@ -2,7 +2,8 @@
  * batches. A batch is written in one of three ways:
  *
  *  - A standalone store adds it to a large transaction, which commits as SSTables
- *    (docs/decisions/0058), unless the table's writes depend on the stored rows.
+ *    (docs/design/storage.md#large-transactions), unless the table's writes depend on the stored
+ *    rows.
  *  - A process with an event loop for the cluster keeps several batches in flight.
  *  - Otherwise the load waits for each batch.
  *

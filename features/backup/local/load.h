@@ -1,4 +1,4 @@
-/* Loading saved rows into a live table, for `import` and for restores (docs/decisions/0065). */
+/* Loading saved rows into a live table, for `import` and for restores (docs/design/backups.md). */
 #ifndef FEATURES_BACKUP_LOCAL_LOAD_H
 #define FEATURES_BACKUP_LOCAL_LOAD_H
 

@@ -1,5 +1,5 @@
 /* The replication of keyspaces that arrive in a cluster through a copy or a restore, and the advice
- * that users get about it (docs/decisions/0085-default-replication.md). */
+ * that users get about it (docs/design/membership.md#the-default-replication). */
 #ifndef FEATURES_BACKUP_LOCAL_REPLICATION_H
 #define FEATURES_BACKUP_LOCAL_REPLICATION_H
 

@@ -1,4 +1,4 @@
-/* The state and the helpers that snapshots and checkpoints share (docs/decisions/0065). Only the
+/* The state and the helpers that snapshots and checkpoints share (docs/design/backups.md). Only the
  * owner of a data directory has that state. */
 #ifndef FEATURES_BACKUP_LOCAL_SHARED_H
 #define FEATURES_BACKUP_LOCAL_SHARED_H

@@ -2,7 +2,8 @@
  *
  * A write is acknowledged only when it meets its consistency level in the read set of its range,
  * even while the range is moving (ring/members.h). The read sets therefore decide. In a range that
- * it has gained since the base of a point, a node counts as missing (docs/decisions/0162). */
+ * it has gained since the base of a point, a node counts as missing
+ * (docs/design/backups.md#range-movements). */
 #include <stdio.h>
 
 #include "features/backup/repository/repository.h"

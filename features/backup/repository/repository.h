@@ -2,7 +2,8 @@
  * functions fails or its process is killed, every backup that still has a manifest is complete.
  *
  * A point is a backup that consists of an earlier one, its base, and the nodes' commit logs since
- * then (docs/decisions/0148). It is loaded, verified and restored by its ID like any other.
+ * then (docs/design/backups.md#continuous-backups). It is loaded, verified and restored by its ID
+ * like any other.
  *
  * Everything that is read from a repository is untrusted. A loaded backup is immutable, and all
  * functions may be called by several threads at once. */

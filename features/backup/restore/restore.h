@@ -1,5 +1,5 @@
-/* The reading side of a restore (docs/decisions/0065): it fetches files of a backup into a staging
- * directory, verifies them, and presents the nodes' data as one source for each table.
+/* The reading side of a restore (docs/design/backups.md): it fetches files of a backup into a
+ * staging directory, verifies them, and presents the nodes' data as one source for each table.
  *
  * A restore is either a copy, which turns the files of a single store into a data directory, or a
  * load, whose caller reads the rows and writes them to the target.

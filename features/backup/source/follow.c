@@ -1,4 +1,5 @@
-/* Continuous backups by log shipping: `ringlet backup follow` (docs/decisions/0148).
+/* Continuous backups by log shipping: `ringlet backup follow`
+ * (docs/design/backups.md#continuous-backups).
  *
  * The caller's thread runs the rounds. Each round marks the commit logs of all members at one
  * instant, ships them, and stores a point. A second thread, the saver, makes the base backups as

@@ -1,6 +1,6 @@
-/* Creating a backup of a source (docs/decisions/0065): the members of a cluster, which are reached
- * over HTTP, or the owner of one data directory. The functions block, and call back on the caller's
- * thread, except that workers also use `check_cancelled` and `meter`. */
+/* Creating a backup of a source (docs/design/backups.md): the members of a cluster, which are
+ * reached over HTTP, or the owner of one data directory. The functions block, and call back on the
+ * caller's thread, except that workers also use `check_cancelled` and `meter`. */
 #ifndef FEATURES_BACKUP_SOURCE_SOURCE_H
 #define FEATURES_BACKUP_SOURCE_SOURCE_H
 

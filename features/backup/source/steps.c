@@ -1,6 +1,6 @@
 /* `ringlet backup create`: takes checkpoints of one instant on all nodes, and copies them
- * (docs/decisions/0065). A checkpoint has the ID of its backup. The marks of a follower are taken
- * by the same steps, which README.md lists. */
+ * (docs/design/backups.md). A checkpoint has the ID of its backup. The marks of a follower are
+ * taken by the same steps, which README.md lists. */
 #include <stdio.h>
 
 #include "base/clock.h"

@@ -14,9 +14,9 @@
  *  3. The marks are removed in that order. While the last table is marked as loaded, a table
  *     without a mark is therefore complete.
  *
- * A restore that replaces a table is staged (docs/decisions/0079). Its tables, indexes and views
- * have other names and no owning database until step 3, which is then a single schema change that
- * also drops the old tables. */
+ * A restore that replaces a table is staged (docs/design/backups.md#replacing-tables). Its tables,
+ * indexes and views have other names and no owning database until step 3, which is then a single
+ * schema change that also drops the old tables. */
 #include <inttypes.h>
 #include <stdio.h>
 

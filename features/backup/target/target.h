@@ -1,5 +1,5 @@
-/* The writing side of a restore (docs/decisions/0065), which puts a backup into a data directory or
- * a cluster. The functions block, and call back on the caller's thread, except that the workers
+/* The writing side of a restore (docs/design/backups.md), which puts a backup into a data directory
+ * or a cluster. The functions block, and call back on the caller's thread, except that the workers
  * that fetch files call `warn`, one at a time. */
 #ifndef FEATURES_BACKUP_TARGET_TARGET_H
 #define FEATURES_BACKUP_TARGET_TARGET_H

@@ -1,4 +1,5 @@
-/* Point-in-time reads, and the stamps by which they find a commit (docs/decisions/0134).
+/* Point-in-time reads, and the stamps by which they find a commit
+ * (docs/design/ordinary-tables.md#history).
  *
  * A past snapshot is a checkpoint and a prefix of the log that followed it. The next checkpoint has
  * archived that log. Such a snapshot is an ancestor of the present, so pages_begin() can leave

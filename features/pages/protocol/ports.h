@@ -1,4 +1,5 @@
-/* The ports of the replicated database's protocol (docs/decisions/0131). features/pages/store.h and
+/* The ports of the replicated database's protocol
+ * (docs/design/ordinary-tables.md#the-commit-protocol). features/pages/store.h and
  * features/pages/client.h implement them for a real cluster and process, and tests/sim simulates
  * them.
  *

@@ -1,5 +1,5 @@
-/* A file with strictly serializable transactions, stored in a cluster (docs/decisions/0131). The
- * protocol knows nothing of SQLite.
+/* A file with strictly serializable transactions, stored in a cluster
+ * (docs/design/ordinary-tables.md#the-commit-protocol). The protocol knows nothing of SQLite.
  *
  * A transaction is pages_begin() and reads. To write, it continues with pages_lock(), writes, and
  * pages_commit() or pages_unlock(). A snapshot holds nothing in the cluster, so it needs no end.

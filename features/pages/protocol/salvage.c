@@ -1,4 +1,5 @@
-/* Checking a database, and salvaging one whose replicas have lost data (docs/decisions/0140).
+/* Checking a database, and salvaging one whose replicas have lost data
+ * (docs/design/ordinary-tables.md#salvage).
  *
  * 1. An object counts as lost only if every replica has responded without it.
  * 2. The search follows no link between checkpoints, because any record may be lost. It reads all

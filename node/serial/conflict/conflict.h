@@ -1,4 +1,4 @@
-/* Serializable transactions in a standalone store (README.md, docs/decisions/0104).
+/* Serializable transactions in a standalone store (README.md, docs/design/transactions.md).
  *
  * This is the side of the store's owner. It keeps a snapshot and the locks for each session of any
  * process, and validates commits. The session's side is node/serial/isolation.h. Functions that

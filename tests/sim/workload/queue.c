@@ -28,7 +28,8 @@ struct write {
 struct request {
     const struct write *write;
     int k, consistency;
-    /* A read covers the rows from `next` to `last` in its order, of which it has not checked any. */
+    /* A read covers the rows from `next` to `last` in its order, of which it has not checked
+     * any. */
     int next, last, step;
     uint64_t rows_left;
     const struct write *floors[ROWS]; /* when it began */

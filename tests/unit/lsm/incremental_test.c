@@ -1,4 +1,4 @@
-/* Tests incremental compaction in a whole store (docs/decisions/0158-incremental-compaction.md).
+/* Tests incremental compaction in a whole store (docs/design/storage.md#compaction).
  * Without this test, maintenance could need a second copy of a table, repeat finished work, bring
  * deleted rows back after a crash, or let small merges wait for a large or failing one. */
 #include <stdio.h>

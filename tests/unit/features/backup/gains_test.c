@@ -1,6 +1,6 @@
-/* Model test of the points of a continuous backup while ranges move (docs/decisions/0162). Without
- * it, a point could rely on rows that were streamed outside the commit log, or on the stale rows
- * that a base has of a regained range.
+/* Model test of the points of a continuous backup while ranges move
+ * (docs/design/backups.md#range-movements). Without it, a point could rely on rows that were
+ * streamed outside the commit log, or on the stale rows that a base has of a regained range.
  *
  * For a few tokens, the model has the version in each member's store, and in its image, which is
  * its base plus its log. An image is spoiled from the moment that its member is not a read replica,

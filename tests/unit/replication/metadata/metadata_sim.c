@@ -15,8 +15,8 @@
  *  3. After the faults end, all nodes reach the same epoch and the cluster accepts changes again.
  *     Every client gets a response in time.
  *
- * This checks the guarantee of docs/decisions/0018 on schedules that no hand-written test
- * covers. */
+ * This checks the guarantee of docs/design/membership.md#the-metadata-log on schedules that no
+ * hand-written test covers. */
 #include <stdio.h>
 
 #include "tests/lib/scale.h"

@@ -160,8 +160,9 @@ static bool has_new_group(const struct run *r)
 }
 
 /* A recovery completes the entry that a survivor has accepted, because it may have been chosen. A
- * lost majority may have chosen another one in its place, which no survivor can know (decision 26).
- * Until the first recovery begins, all logs must agree. */
+ * lost majority may have chosen another one in its place, which no survivor can know
+ * (docs/design/membership.md#quorum-recovery). Until the first recovery begins, all logs must
+ * agree. */
 static void allow_fork(const struct run *r)
 {
     uint64_t shared = 0;

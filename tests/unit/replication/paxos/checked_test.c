@@ -1,5 +1,6 @@
-/* Tests the transactions of checked commits (decision 107): large ones, paused ones, those at
- * LOCAL_SERIAL, and those that meet lightweight transactions on a single replica.
+/* Tests the transactions of checked commits (docs/design/transactions.md#contention): large ones,
+ * paused ones, those at LOCAL_SERIAL, and those that meet lightweight transactions on a single
+ * replica.
  *
  * Each job adds one to a counter in each of a run of partitions. The counters of a run must
  * therefore always be equal, and count the jobs that have committed. */

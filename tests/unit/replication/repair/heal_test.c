@@ -1,5 +1,5 @@
-/* Healing of corrupt replicas in the simulated cluster (decision 47). Hints and auto repair are
- * off, so nothing else can restore a row. */
+/* Healing of corrupt replicas in the simulated cluster (docs/design/storage.md#healing). Hints and
+ * auto repair are off, so nothing else can restore a row. */
 #include "ring/members.h"
 #include "tests/unit/replication/write/write_lib.h"
 

@@ -268,7 +268,7 @@ TEST_LOOP(a_departing_replica_alone_does_not_meet_any, 0, 2)
     wt_end();
 }
 
-/* Lost and rolled-back replicas (decision 152). */
+/* Lost and rolled-back replicas (docs/design/membership.md#new-quorums). */
 
 static void change_member(enum ring_change_kind kind, size_t node)
 {
@@ -462,23 +462,23 @@ TEST_LOOP(a_copy_does_not_rely_on_a_rolled_back_source, 0, 2)
     wt_end();
 }
 
-/* Stops `witness` with a record of votes that `node` has forgotten, and restarts `node`. */
-static void roll_back_unnoticed(size_t node, size_t witness)
+/* Stops `observer` with a record of votes that `node` has forgotten, and restarts `node`. */
+static void roll_back_unnoticed(size_t node, size_t observer)
 {
     enum { PEERS_AT = 16 + 16 * 16 };
     uint8_t record[PEERS_AT + 24] = {0};
     memcpy(record + PEERS_AT, w.nodes[node].host_id.bytes, 16);
     base_put_le64(record + PEERS_AT + 16, UINT64_C(1) << 60);
-    ck_assert_int_eq(cat_local_put(w.nodes[witness].catalog, REPL_VOTES_KEY,
+    ck_assert_int_eq(cat_local_put(w.nodes[observer].catalog, REPL_VOTES_KEY,
                                    base_slice(record, sizeof record), NULL),
                      BASE_OK);
-    kill_nodes(1u << node | 1u << witness);
+    kill_nodes(1u << node | 1u << observer);
     start_nodes(1u << node);
     ck_assert(!repl_is_rolled_back(w.nodes[node].repl));
 }
 
 /* Node 2 has streamed all its rows when node 0 returns and proves its rollback. */
-TEST(a_decommission_awaits_the_witness_of_a_rollback)
+TEST(a_decommission_awaits_the_observer_of_a_rollback)
 {
     bool is_written[ROWS] = {false};
     write_to_node_0(is_written);
