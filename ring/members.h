@@ -191,7 +191,10 @@ static inline unsigned ring_set_max_stale(const struct ring_set *set, unsigned c
     return count ? (count + set->lost - 1) / 2 : 0;
 }
 /* Returns how many of those members must respond to find every such write that any of them still
- * has. This is a majority, or more if the set has lost several members. */
+ * has.
+ *
+ * Safeguard NO_LARGER_QUORUM: A majority may not suffice if the set has lost several members,
+ * because those may have been most of the members that had the write. */
 static inline unsigned ring_set_quorum(const struct ring_set *set, unsigned count)
 {
     const unsigned stale = set->lost ? ring_set_max_stale(set, count) : count / 2;

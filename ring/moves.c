@@ -260,7 +260,10 @@ static int move_builder_init(struct move_builder *m, struct ringi_transition *st
     return BASE_OK;
 }
 
-/* Removes a member that cannot hand over its data, if the set has it. */
+/* Removes a member that cannot hand over its data, if the set has it.
+ *
+ * Safeguard NO_LARGER_QUORUM: The set counts the loss, from which ring_set_quorum() derives its
+ * quorum. */
 static void set_lose(const struct move_builder *m, struct set_builder *d, uint16_t member)
 {
     if (m->counts_losses && ring_set_has(&d->set, member) && d->set.lost < RING_MEMBERS_MAX)
@@ -382,6 +385,9 @@ static void find_lacking(struct move_builder *m, const struct ring_range *old,
              has_rows = only_in_to == 0 || trusts_from ? before : after;
         if (m->counts_losses && before && m->from.set.count == 1)
             continue; /* the only old replica has nothing to fetch */
+
+        /* Safeguard NO_COPY_ON_SHRINKING: If the set of replicas shrinks, the remaining ones stream
+         * too, because they may all have missed a write (invariants 1 and 5). */
         if (all_must_stream || !has_rows ||
             may_miss_quorum_write(state, &m->from.set, target, member) ||
             (only_in_to && !trusts_from &&
@@ -470,6 +476,9 @@ static bool compute_range_move(struct move_builder *m, const struct ring_range *
         return true;
     find_lacking(m, old, target, move != NULL);
     set_assign(&m->to, target);
+
+    /* Safeguard NO_COPY_AFTER_LOSS: A range that has lost a replica has a move even if its target
+     * is the survivors, until they have streamed from each other (invariant 7). */
     return !ring_set_equal(&m->from.set, target) || (m->from.set.lost && m->lacking.set.count);
 }
 
@@ -765,6 +774,9 @@ int ringi_compute_moves(struct ringi_transition *step)
         return BASE_E_NOMEM;
     BASE_TRY(move_builder_init(&m, step));
     BASE_TRY(compute_all_moves(&m, inputs, all, count));
+
+    /* Safeguard NO_PLACEMENT_EPOCH: The placement epoch advances whenever the replicas of a range
+     * change, which makes the replicas refuse requests that were planned earlier. */
     step->next->placement_epoch = step->before->placement_epoch;
     for (size_t i = 0; i < count; i++)
         if (all[i].changes_replicas)

@@ -178,6 +178,9 @@ enum repl_progress repli_store_submit(struct repl *repl, struct repl_store_op *o
     BASE_ASSERT(repl->ports.store && op->done != store_op_done);
     repl->store_ops++;
     repl->store_writes += op->kind == REPL_STORE_WRITE;
+
+    /* Safeguard NO_REPAIR_OVERLAP: Repairs are counted while any value is undecided, so that a read
+     * can detect that it may have seen a part of one. */
     repl->undecided_repairs += repl->undecided && (op->is_repair || op->is_streamed);
     op->repl = repl;
     op->epoch = repl_epoch(repl);

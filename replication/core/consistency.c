@@ -181,6 +181,8 @@ unsigned repli_count_required(const struct repl *repl, const struct repli_requir
     case BASE_CL_EACH_QUORUM:
     case BASE_CL_SERIAL:
     case BASE_CL_LOCAL_SERIAL:
+        /* Safeguard NO_LARGER_QUORUM: Reads and Paxos rounds use the larger quorum of a set that
+         * has lost several members. */
         return dc && n == 0 ? 0 : need->is_write ? quorum_of(n) : ring_set_quorum(set, n);
     case BASE_CL_ANY:
     case BASE_CL_ONE:

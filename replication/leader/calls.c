@@ -190,7 +190,10 @@ void repli_leader_respond(struct repl *repl, struct repli_leader_request *r, int
 
 /* Forwarding. */
 
-/* Passes on the early replies whose ballots this node's acceptor has made chosen. */
+/* Passes on the early replies whose ballots this node's acceptor has made chosen.
+ *
+ * Safeguard NO_FORWARDER_VOTE: An early reply is held back until this node has synced its vote for
+ * that ballot, because the write may fail without it. */
 static void release_early_replies(struct repl *repl)
 {
     struct repli_leader_request *r = repl->leaders ? TAILQ_FIRST(&repl->leaders->routed) : NULL;

@@ -51,7 +51,10 @@ static unsigned find_replica(struct repli_leader *leader, struct base_uuid host_
     return 0;
 }
 
-/* Returns true if the leader's rows were current at some instant after the request's arrival. */
+/* Returns true if the leader's rows were current at some instant after the request's arrival.
+ *
+ * Safeguard NO_CONFIRMATION: The leader answers from memory only while its lease holds, or after
+ * the success of a round that began after the request arrived. */
 static bool is_current_for(const struct repli_leader *leader, const struct repli_leader_request *r)
 {
     return leader->standing->confirmed > r->round_count ||
@@ -167,6 +170,8 @@ static void try_write(struct repli_leader *leader, struct repli_leader_request *
     } else if ((leader->next.database_id == leader->state.database_id &&
                 memcmp(&leader->next.tip, &leader->state.tip, sizeof leader->state.tip) == 0) ||
                repli_leader_recall(leader, true)) {
+        /* Safeguard NO_RECALL_BEFORE_COMMIT: A state with another commit or database is proposed
+         * only once no reader has a lease. */
         write_next_state(leader, r);
     }
 }
@@ -175,6 +180,8 @@ static void try_write(struct repli_leader *leader, struct repli_leader_request *
 
 static bool can_serve(const struct repli_leader *leader)
 {
+    /* Safeguard NO_WAIT_FOR_WRITE: No read is answered during a write, because the write may
+     * already be chosen, and an early reply may have revealed that. */
     return !leader->standing->is_broken && (leader->standing->phase == REPLI_STANDING_READY ||
                                             leader->standing->phase == REPLI_STANDING_RENEWING);
 }
@@ -323,9 +330,11 @@ static void step_once(struct repli_leader *leader)
             repli_leader_wake_at(leader, deadline_ns);
     }
 
-    /* A broken ballot is released once no write is in progress and no reader has a lease. */
     if (leader->now_ns >= leader->used_ns + IDLE_NS)
         repli_standing_break(standing, "the database is idle");
+
+    /* Safeguard NO_RECALL_BEFORE_RELEASE: A broken ballot is released only once no write is in
+     * progress and no reader has a lease. */
     if (standing->is_broken && is_between_writes && repli_leader_recall(leader, true)) {
         repli_standing_release(leader->repl, standing);
         leader->quiet_until_ns = 0;

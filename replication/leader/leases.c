@@ -122,7 +122,8 @@ uint64_t repli_leader_grant(struct repli_leader *leader, const struct repli_lead
     if (lease->state != REPLI_LEASE_GRANTED)
         return 0;
 
-    /* Invariant 2. A lease is recalled before its ballot is released, so it can only grow. */
+    /* Safeguard NO_NESTED_LEASE: A reader's lease ends no later than the leader's (invariant 2). A
+     * lease is recalled before its ballot is released, so it can only grow. */
     BASE_ASSERT(repli_standing_has_ballot(leader->standing->phase) && lease->until_ns <= until_ns);
     lease->until_ns = until_ns;
     if (lease->length_ns < until_ns - leader->now_ns)

@@ -101,7 +101,10 @@ void repli_leader_put_rows(const struct repli_leader *leader, const struct model
 
 /* Writing. */
 
-/* Appends a mutation of all rows that are not durable. */
+/* Appends a mutation of all rows that are not durable.
+ *
+ * Safeguard NO_REPEATED_ROWS: Each CHAIN repeats those rows, because it replaces the previous
+ * value, which may not have been written yet. */
 static int put_pending_rows(const struct repli_leader *leader, struct base_arena *arena,
                             struct base_buf *out)
 {

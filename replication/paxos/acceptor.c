@@ -292,6 +292,9 @@ static const char *find_blocker(const struct repl *repl, const struct repli_inst
         return "an ACCEPT is waiting";
     if (repli_rollback_is_checking(repl))
         return "this node is checking for a rollback";
+
+    /* Safeguard NO_ACCEPTOR_LEASE: The acceptor promises nothing while a leader may hold a lease,
+     * because that leader answers reads from memory (invariant 9). */
     if (repli_instance_get_leader_until(repl, i) > repli_now(repl))
         return "a leader may hold a lease";
     return awaits_completion(repl, i) && (!request->deep || is_fresh) ? "a value is open" : NULL;
@@ -380,7 +383,9 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     const char *blocker = find_blocker(repl, i, request);
     if (request->in ? repli_is_expired(repl, request->in) : !request->vote) {
         repli_request_fail(repl, request, BASE_E_TIMEOUT, ""); /* expired or cancelled */
-    } else if (request->epoch < repl->ring->placement_epoch) { /* replicas changed meanwhile */
+    } else if (request->epoch < repl->ring->placement_epoch) {
+        /* Safeguard NO_PLACEMENT_EPOCH: A PREPARE that has waited is refused if the replicas have
+         * changed meanwhile. */
         repli_request_fail(repl, request, BASE_E_STALE,
                            "range ownership changed after the request was planned");
     } else if (request->ballot <= promised_ballot) {
@@ -399,6 +404,8 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
     } else if (!request->deep && is_lease_taken(repl, i, request) && request->read_spec.len) {
         respond_with_rows(repl, request, true);
     } else if (request->ballot > subsystem->reserved) {
+        /* Safeguard NO_RESERVATION: A ballot is promised only once the reservation on disk covers
+         * it, so that a restart cannot undo the promise (invariant 2). */
         repli_request_set_phase(repl, request, REQUEST_AWAITS_RESERVATION, "the ballot is new");
         *subsystem->awaiting_reservation_end = request;
         subsystem->awaiting_reservation_end = &request->next;
@@ -560,7 +567,10 @@ void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *
 /* ACCEPT. */
 
 /* Returns whether this acceptor may grant a lease of more than the usual length. If only the
- * flag on disk is missing (repli_paxos.allows_long_leases), it starts to write that. */
+ * flag on disk is missing (repli_paxos.allows_long_leases), it starts to write that.
+ *
+ * Safeguard NO_LONG_WAIT: A long lease is granted only once that flag is durable, because the flag
+ * makes the next start wait for such a lease. */
 static bool may_grant_long_lease(struct repl *repl, uint64_t length_ns)
 {
     if (length_ns > model_db_get_longest_lease_ns(repl->has_several_dcs))
@@ -590,7 +600,8 @@ static void promise_standing_ballot(struct repl *repl, struct repli_paxos_reques
     request->promise.is_leased = !i->waiting_prepares && request->epoch == repl_epoch(repl) &&
                                  (!asked_ns || may_grant_long_lease(repl, asked_ns));
     if (request->promise.is_leased) {
-        /* A short lease must not cut off a long one that was granted before it. */
+        /* Safeguard NO_LATEST_END: A short lease must not cut off a long one that was granted
+         * before it. */
         const uint64_t end_ns = repli_precise_now(repl) + (asked_ns ? asked_ns : MODEL_DB_LEASE_NS);
         i->standing_epoch = request->epoch;
         i->leader_until_ns = end_ns > i->leader_until_ns ? end_ns : i->leader_until_ns;
@@ -602,7 +613,10 @@ static void promise_standing_ballot(struct repl *repl, struct repli_paxos_reques
     repli_instance_arm_timer(repl, i);
 }
 
-/* Ends the lease of a standing ballot, unless a later ballot has renewed it. */
+/* Ends the lease of a standing ballot.
+ *
+ * Safeguard NO_RELEASE_BALLOT: A RELEASE has no effect if a later ballot has renewed the lease,
+ * because the RELEASE may have been delayed. */
 static void handle_release(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
@@ -647,13 +661,17 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
         return;
     }
 
+    /* Safeguard NO_RESERVATION: A ballot up to `floor` is refused, because a higher one may have
+     * been promised before the restart (invariant 1). */
     if (request->ballot < i->promised || request->ballot <= repl->paxos->floor ||
         (is_standing && request->ballot <= i->done)) {
         reject_as_too_low(repl, request);
         return;
     }
 
-    /* A standing ballot needs no new PREPARE, and a forgotten promise may have superseded it. */
+    /* Safeguard NO_PARTIAL_ACCEPTANCE: After a rollback, a standing ballot is refused unless it is
+     * the one that was last promised here. It needs no new PREPARE, and a forgotten promise may
+     * have superseded it. */
     if (is_standing && request->ballot != i->promised && repli_rollback_is_suspected(repl)) {
         repli_request_fail(repl, request, BASE_E_BUSY,
                            "this node may have forgotten a later promise");
@@ -661,7 +679,9 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     }
 
     const uint64_t next_ballot = request->ballot + REPLI_BALLOT_NODE_SLOTS;
-    if (is_standing && next_ballot > repl->paxos->reserved) { /* invariant 2 */
+    if (is_standing && next_ballot > repl->paxos->reserved) {
+        /* Safeguard NO_RESERVATION: A CHAIN promises the next ballot, so the reservation must cover
+         * that ballot too (invariant 2). */
         reserve_ballots(repl, next_ballot);
         repli_request_fail(repl, request, BASE_E_BUSY, "the ballot has not been reserved yet");
         return;
@@ -678,12 +698,16 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     if (rc == BASE_OK && !repli_instance_accept(repl, i, request->ballot, request->shared,
                                                 request->value_bytes, &request->value))
         rc = BASE_E_NOMEM;
+
+    /* Safeguard NO_NEXT_PROMISE: A CHAIN promises the leader's next ballot in the same step, so
+     * that no other proposer can have a value chosen between the two ballots. */
     if (is_standing)
         promise_standing_ballot(repl, request, next_ballot);
     else
         repli_standing_interrupt(repl, i, REPLI_BY_ACCEPT);
 
-    /* The ACCEPT may have been in flight since before a promise that this node has forgotten. */
+    /* Safeguard NO_PARTIAL_ACCEPTANCE: After a rollback, the vote on an ACCEPT is partial. The
+     * ACCEPT may have been in flight since before a promise that this node has forgotten. */
     request->promise.is_partial = !is_standing && repli_rollback_is_suspected(repl);
 
     request->store_op.rc = rc;
@@ -742,6 +766,8 @@ void repli_instance_resume_accepts(struct repl *repl, struct repli_instance *i, 
     i->busy++;
     for (struct repli_paxos_request *request;
          !repl->closing && (request = STAILQ_FIRST(&i->waiting_accepts)); ballot = 0) {
+        /* Safeguard NO_CATCH_UP_BEFORE_REPLACING: A request may replace an undecided value only
+         * after a catch-up for its own ballot has succeeded. */
         const bool is_blocked =
             would_forget_value(request) && (rc != BASE_OK || request->ballot != ballot);
         if (is_blocked && rc == BASE_OK && repli_instance_catch_up(repl, i))
@@ -840,6 +866,9 @@ static void dispatch_request(struct repl *repl, struct repli_paxos_request *requ
 void repli_acceptor_handle_request(struct repl *repl, struct repli_paxos_request *request)
 {
     struct repli_instance *i = request->instance;
+
+    /* Safeguard NO_CATCH_UP_BEFORE_REPLACING: A request that would replace an undecided value waits
+     * for a catch-up, because that value may have been chosen (invariant 3). */
     if (request->accept && (!STAILQ_EMPTY(&i->waiting_accepts) || would_forget_value(request))) {
         repli_request_set_phase(repl, request, REQUEST_AWAITS_CATCH_UP,
                                 "an earlier value is not written");
@@ -856,6 +885,9 @@ int repli_paxos_claim(struct repl *repl, const struct model_read *cmd)
 {
     struct repli_instance *i =
         repl->paxos->loaded ? repli_instance_find_or_create(repl, &cmd->table_id, cmd->pkey) : NULL;
+
+    /* Safeguard NO_ACCEPTOR_LEASE: The claim fails while a leader may hold a lease, because the
+     * write would make that leader's rows outdated. */
     if (!i || has_inconclusive_rows(i) || i->waiting_prepares ||
         i->lease_until_ns > repli_now(repl) ||
         repli_instance_get_leader_until(repl, i) > repli_now(repl))

@@ -78,6 +78,8 @@ static void finish_catch_up(struct repli_catch_up *c, int rc)
     if (repl->closing)
         return;
 
+    /* Safeguard NO_CATCH_UP_BEFORE_PRUNING: The value is deleted only if the catch-up has
+     * succeeded, and began after the later DONE had arrived. */
     if (rc == BASE_OK && i->accepted && i->accepted < done)
         repli_instance_drop_value(repl, i);
     else if (rc == BASE_OK && i->accepted && i->accepted < i->done)

@@ -39,7 +39,9 @@ static void on_commit_synced(struct repl *repl, struct repli_sync *sync, int rc)
     struct commit_write *c = BASE_CONTAINER(sync, struct commit_write, sync);
     const struct repl_outcome *outcome = &c->write.outcome;
 
-    /* After a failure, the acceptors recover the round themselves. */
+    /* Safeguard NO_BARRIER: DONE is sent only after a majority has synced the write, because a
+     * power cut could otherwise undo the write after the value has been pruned. After a failure,
+     * the acceptors recover the round themselves. */
     if (rc == BASE_OK && outcome->rc == BASE_OK && outcome->received >= outcome->required)
         for (size_t i = 0; i < c->host_count; i++)
             repli_paxos_notify_done(repl, c->hosts[i], c->ballot, &c->table_id, c->pkey, true);

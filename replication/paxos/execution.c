@@ -281,7 +281,12 @@ static bool is_lease_half_over(const struct repli_txn *t)
 }
 
 /* Returns whether the partition has another proposer's unfinished value or its rows may lack one,
- * and if so starts a recovery round for it. A contended partition also ends a series of commits. */
+ * and if so starts a recovery round for it. A contended partition also ends a series of commits.
+ *
+ * Safeguard NO_COMMON_BARRIER: A part counts as unfinished until its DONE, even if a majority has
+ * written it.
+ *
+ * Safeguard NO_CURRENT_ROWS: A transaction does not use rows that may lack a value that is done. */
 static bool recover_if_unfinished(struct repli_txn *t, struct repli_round *r)
 {
     struct repli_value value;
@@ -393,6 +398,9 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_enter(t, PHASE_ACCEPT);
     } else if ((t->part_count > 1 || !repli_round_has_equal_rows(&t->parts[0].round)) &&
                (!spec->pauses || repli_txn_is_transactional(t))) {
+        /* Safeguard NO_CONFIRMATION: A transaction that only reads confirms its promises, unless it
+         * has read equal rows of one partition. One that pauses does so only if it has a
+         * transactional table. */
         repli_txn_enter(t, PHASE_CONFIRM);
     } else {
         repli_txn_finish_reading(t);

@@ -66,7 +66,10 @@ static void send_page(struct repl_store_op *op)
  * That is the case while an instance in the range still holds a value from before the change. It
  * also cannot be ruled out, for any range, while the accepted values are not loaded from disk,
  * while the write of such a round's record is pending (`older_prune_writes`), or while any store
- * write submitted before the change is pending (`writes_before_move`). */
+ * write submitted before the change is pending (`writes_before_move`).
+ *
+ * Safeguard NO_WAIT_FOR_ACCEPTED: A source hands over its records only after the rounds from before
+ * the change have ended. */
 static bool has_unrecorded_round(const struct repl *repl, int64_t after, int64_t upto)
 {
     const struct repli_paxos *subsystem = repl->paxos;
@@ -96,12 +99,16 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
         return;
     }
 
-    /* This is the last request of a copy. Once a node has left, its rollback can no longer be
-     * detected, so it first waits for every member that could prove one. */
+    /* Safeguard NO_WAIT_FOR_CHECK: A leaving node answers the last request of a copy only after it
+     * has checked with every member that could prove a rollback. Once the node has left, its
+     * rollback can no longer be detected. A node that stays does not wait here. */
     if (repli_is_leaving(repl) && repli_rollback_find_unchecked(repl) >= 0) {
         repli_refuse(repl, in, BASE_E_BUSY, "this node is still checking for a rollback");
         return;
     }
+
+    /* Safeguard NO_COPY_AFTER_DETECTION: A rolled-back source refuses a copy that began without
+     * knowing of the rollback, which makes that copy start again. */
     if (repl_is_rolled_back(repl) && body.len == 16 &&
         repl_has_feature(repl, REPL_FEATURE_LOSS_COUNTS)) {
         repli_refuse(repl, in, BASE_E_CONDITION, "this node was rolled back");

@@ -43,7 +43,10 @@ static bool queue_waiter(struct repli_paxos *subsystem, struct repli_instance *i
 
 /* Queues `wait` and returns true if the acceptor's state is not loaded yet, or if the read covers a
  * value that is accepted but not yet written here. Values that arrive while the read waits do not
- * count, or a steady stream of commits would starve a scan. */
+ * count, or a steady stream of commits would starve a scan.
+ *
+ * Safeguard NO_READ_WAIT: A read waits for an undecided value, because its client may already have
+ * been notified of success. */
 static bool defer_read(struct repl *repl, const struct model_read *cmd,
                        struct repli_paxos_waiter *wait)
 {
@@ -256,6 +259,12 @@ static void paxos_start(struct repl *repl)
 
     repl->paxos->epoch = repl_epoch(repl);
     (void)track_long_leases(repl);
+
+    /* Safeguard NO_WAIT_AFTER_RESTART: A starting acceptor promises nothing for a head until any
+     * lease that it has forgotten has ended.
+     *
+     * Safeguard NO_LONG_WAIT: With several data centres, it waits for the length of a long
+     * lease. */
     repli_paxos_await_forgotten_leases(repl, repl->has_several_dcs);
     repli_paxos_load(repl);
 }

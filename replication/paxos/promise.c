@@ -174,8 +174,10 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         return;
     }
 
-    /* A later ballot may have written the partition between two of the reads, or a repair may have
-     * copied a part of its value before one. */
+    /* A later ballot may have written the partition between two of the reads.
+     *
+     * Safeguard NO_REPAIR_OVERLAP: Rows that overlap a repair are returned only if the promise
+     * still stands, because the repair may have copied a part of a later ballot's value. */
     const bool overlaps_repair = request->undecided_repairs != repl->undecided_repairs;
     if (request->page_count > (overlaps_repair ? 0u : 1u) &&
         request->instance->promised != request->ballot) {
@@ -192,11 +194,15 @@ static void continue_prepare(struct repl *repl, struct repli_paxos_request *requ
         request->promise.is_digest = true;
     }
 
+    /* Safeguard NO_DONE_RECORD: A deep promise reports the done ballot on disk, which shows the
+     * proposer that an older value is obsolete. */
     if (request->promise.done < request->stored_done_ballot)
         request->promise.done = request->stored_done_ballot;
 
+    /* Safeguard NO_SYNC_BEFORE_PROMISE: A promise reports a value as written only after that write
+     * is synced, because the proposer may then replace the value (invariant 7 of acceptor.c). */
     if (request->promise.accepted && request->promise.written &&
-        request->instance->synced != request->promise.accepted) { /* invariant 7 of acceptor.c */
+        request->instance->synced != request->promise.accepted) {
         repli_request_set_phase(repl, request, REQUEST_SYNCS, "the value's write is not durable");
         repli_sync_local(repl, &request->sync, send_durable_promise);
     } else {

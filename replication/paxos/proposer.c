@@ -577,6 +577,8 @@ static bool evaluate_conditions(struct repl *repl, struct repli_proposal *p, boo
     } else if (majority_promised && p->effect != REPLI_EFFECT_NONE && !is_empty) {
         finalize_unknown_outcome(repl, p);
     } else if (!proposes && !repli_round_has_equal_rows(&p->round)) {
+        /* Safeguard NO_CONFIRMATION: A result from differing rows is reported only after a majority
+         * has confirmed its promises, because the rows may predate and follow another round. */
         BASE_ASSERT(majority_promised);
         confirm_promises(repl, p, base_buf_view(&evaluation.current));
     } else if (!proposes) {
@@ -646,6 +648,8 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
     struct repli_value value = {0};
     const struct repli_vote *last = repli_round_find_accepted(&p->round);
 
+    /* Safeguard NO_COMMON_BARRIER: A part is left to a resolver even if a majority has written it,
+     * because the other parts may not be durable yet. */
     if (last && repli_value_get(last->promise.value, &value) && value.transaction.len) {
         resolve_part(repl, &p->round, last, &value);
         release_promises(repl, p);
@@ -668,8 +672,9 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
     const bool open =
         last && !repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_written);
     if (open && !p->deep) {
-        /* The value may be done already, which only a deep round shows reliably. The leases that we
-         * hold carry over to the new ballot. */
+        /* Safeguard NO_DONE_RECORD: Only a deep round completes a value, because only it shows
+         * reliably whether the value is done or obsolete. The leases that we hold carry over to the
+         * new ballot. */
         p->deep = p->waits = true;
         begin_round(repl, p);
     } else if (open) {
@@ -682,6 +687,8 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
         release_promises(repl, p);
         end_proposal(repl, p, BASE_OK);
     } else if (!repli_round_has_current_rows(repl, &p->round)) {
+        /* Safeguard NO_CURRENT_ROWS: The round starts again if its rows may lack a value that is
+         * done. */
         repli_round_notify_acceptors(repl, &p->round, p->round.found_done, true);
         begin_round(repl, p);
     } else {
@@ -856,7 +863,11 @@ static void check_votes(struct repl *repl, struct repli_round *r)
         return;
     }
 
-    /* Equal rows of a majority suffice to report failed conditions, even without its promises. */
+    /* Equal rows of a majority suffice to report failed conditions, even without its promises.
+     *
+     * Safeguard NO_CONFIRMATION: Differing rows do not suffice here.
+     *
+     * Safeguard NO_CURRENT_ROWS: The rows of that majority must be current. */
     if (p->phase == PHASE_PREPARE && repli_round_count_votes(r, REPLI_VOTE_ROWS_ONLY) &&
         !p->holds && p->effect == REPLI_EFFECT_NONE && !p->standing &&
         repli_round_is_met(repl, r, &r->serial, repli_vote_has_current_rows) &&

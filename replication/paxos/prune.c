@@ -189,9 +189,12 @@ static void finish_prune_write(struct repl_store_op *op)
 }
 
 /* Returns whether this node has accepted `ballot`, which is now done, but has not written its value
- * to the table. The node must then write the value itself before it ends the round and serves the
- * waiting reads. Otherwise a majority read could miss the value: another replica may have responded
- * before it received the write, and this one would respond without it too. */
+ * to the table.
+ *
+ * Safeguard NO_WRITE_BEFORE_PRUNING: The node must write such a value itself before it ends the
+ * round and serves the waiting reads. Otherwise a majority read could miss the value: another
+ * replica may have responded before it received the write, and this one would respond without it
+ * too. */
 static bool is_unwritten_here(struct repl *repl, const struct repli_instance *i, uint64_t ballot)
 {
     return i && i->accepted == ballot && i->state == REPLI_VALUE_UNDECIDED &&
@@ -235,13 +238,18 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
 {
     const bool written = end == END_WRITTEN;
     struct repli_instance *i = repli_instance_find_or_create(repl, table_id, pkey);
+
+    /* Safeguard NO_CATCH_UP_BEFORE_PRUNING: The DONE of a later ballot deletes an undecided value
+     * only after a catch-up, because that value may have been chosen. */
     const bool must_catch_up =
         written && i && i->state == REPLI_VALUE_UNDECIDED && i->accepted < ballot;
     const bool prunes = end != END_RELEASED && !must_catch_up;
     REPLI_PAXOS_TRACE(repl, *table_id, model_token_get(pkey.data), ballot, "round ends: %s",
                       end_names[end]);
 
-    /* A value that a done round has superseded is deleted together with the record of that. */
+    /* Safeguard NO_DONE_RECORD: The ballot of every done round is stored, so that no proposer
+     * completes an older value. A value that a done round has superseded is deleted together with
+     * the record of that. */
     if (written || (prunes && i && i->done > ballot))
         BASE_TRY(add_done_record(prune_write, i, table_id, pkey, written ? ballot : i->done));
     if (prunes) {

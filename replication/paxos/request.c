@@ -166,6 +166,8 @@ int repli_request_decode(struct repl *repl, struct repli_paxos_request *request,
     const struct model_keyspace *keyspace = model_schema_keyspace(repl->schema, table->keyspace);
     request->token = model_token_get(pkey.data);
 
+    /* Safeguard NO_PLACEMENT_EPOCH: A request that was planned before the replicas changed is
+     * refused, because its round does not need the votes of the new replicas. */
     if (request->epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");

@@ -158,6 +158,8 @@ static void rule_out_missing_parts(struct repli_txn *t)
         return;
     }
 
+    /* Safeguard NO_PROOF_OF_ABORT: The client's transaction runs again only if it provably has not
+     * committed, because a part is also missing after it has been pruned. */
     if (parts == t->part_count || is_written)
         t->verdict = VERDICT_COMMIT;
     else if (t->client && (t->has_unsent_part || is_resolution_conclusive(t->repl, t)))
@@ -169,6 +171,12 @@ static void rule_out_missing_parts(struct repli_txn *t)
         if (t->parts[i].found == FOUND_NOTHING && t->parts[i].holds_own_value)
             rc = put_abort_record(t, &t->parts[i]);
 
+    /* Safeguard NO_ABORT_MISSING: A later value is chosen wherever the part is missing, before any
+     * other part is replaced.
+     *
+     * Safeguard NO_ABORT_MISSING_IF_WRITTEN: This also holds if a written part proves the commit.
+     * Another resolver may have supplied the missing part since the promise, and not have written
+     * it yet. The proposal then fails, so the other parts are not pruned. */
     if (rc == BASE_OK)
         repli_txn_enter(t, PHASE_ABORT_MISSING);
     else
@@ -184,6 +192,8 @@ static void commit_or_abort(struct repli_txn *t)
         if (t->parts[i].found == FOUND_PART && t->verdict != VERDICT_COMMIT)
             rc = put_abort_record(t, &t->parts[i]);
 
+    /* Safeguard NO_REACCEPT: The parts are chosen again before they are written, because a part
+     * that the promises report may have reached only a minority. */
     if (rc == BASE_OK)
         repli_txn_enter(t, t->verdict == VERDICT_COMMIT ? PHASE_REACCEPT : PHASE_ABORT_REST);
     else

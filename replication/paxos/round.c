@@ -282,6 +282,8 @@ bool repli_vote_is_cast(const struct repli_vote *vote)
 }
 bool repli_vote_has_current_rows(const struct repli_vote *vote)
 {
+    /* Safeguard NO_CURRENT_ROWS: The rows of a promise count only if its accepted value was written
+     * on that replica, or was known to be done before the request was sent. */
     return repli_vote_has_rows(vote) &&
            (vote->promise.accepted <= vote->of->known_done || vote->promise.written);
 }
@@ -303,7 +305,10 @@ bool repli_vote_written(const struct repli_vote *vote)
  * forgotten a chosen value. A majority that relied on it could miss that value although another
  * replica still holds it. Partial promises therefore count only if the votes of all the replicas
  * are selected, except those of members that were removed, replaced or excluded. They never
- * suffice for LOCAL_SERIAL by themselves, because another data centre may hold the value. */
+ * suffice for LOCAL_SERIAL by themselves, because another data centre may hold the value.
+ *
+ * Safeguard NO_PARTIAL_ACCEPTANCE: The same rule applies to the partial vote of a rolled-back
+ * acceptor on an ACCEPT. */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
                                 const struct repli_requirement *need,
                                 const struct ring_set *replica_set, const struct base_slice *dc,
@@ -355,6 +360,9 @@ bool repli_round_is_met(const struct repl *repl, const struct repli_round *r,
     const struct ring_move *move = r->range->move;
     if (!move)
         return is_met_in_set(repl, r, need, &r->range->write, counts);
+
+    /* Safeguard NO_JOINT_QUORUM: While the range moves, a round needs its votes among both the old
+     * and the new replicas. */
     return is_met_in_set(repl, r, need, &move->from, counts) &&
            is_met_in_set(repl, r, need, &move->to, counts);
 }

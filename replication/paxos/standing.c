@@ -213,6 +213,9 @@ static bool has_leased(const struct repli_vote *vote)
 static bool is_agreed_or_assumed(const struct repli_vote *vote)
 {
     const struct standing *s = BASE_CONTAINER(vote->of, struct standing, round);
+
+    /* Safeguard NO_OWN_VOTE: The leader's own vote counts towards an early reply only once it has
+     * been cast, so that the forwarder's vote makes the value chosen. */
     return repli_is_self(s->repl, vote->host_id) ? repli_vote_agreed(vote)
                                                  : base_uuid_equal(vote->host_id, s->assumed);
 }
@@ -268,7 +271,10 @@ static void check_votes(struct repl *repl, struct repli_round *r)
     }
 
     if (repli_round_is_met(repl, r, &r->serial, repli_vote_agreed)) {
-        /* The lease counts from the start of the round (invariant 2). */
+        /* The lease counts from the start of the round (invariant 2).
+         *
+         * Safeguard NO_LEASED_MAJORITY: The leader has a lease only if a majority has granted one,
+         * because an acceptor may agree without doing so. */
         const uint64_t end_ns = shared->began_ns + model_db_shorten_lease(s->asked_ns);
         if (end_ns > shared->lease_until_ns && repli_round_is_met(repl, r, &r->serial, has_leased))
             shared->lease_until_ns = end_ns;

@@ -180,6 +180,8 @@ static int restore_state(struct repl *repl, struct base_slice found)
         if (!repli_paxos_row_get(&in, &row))
             return BASE_E_CORRUPT;
         if (base_uuid_equal(row.table_id, reservation_table_id)) {
+            /* Safeguard NO_RESERVATION: After a restart, every ballot up to the stored reservation
+             * counts as promised. */
             subsystem->floor = subsystem->reserved = row.ballot;
             subsystem->allows_long_leases = row.value.len > 0;
             continue;
@@ -239,6 +241,9 @@ static void finish_load(struct repl_store_op *store_op)
         rc = restore_state(repl, base_buf_view(&load->found));
     if (rc == BASE_OK) {
         subsystem->loaded = true;
+
+        /* Safeguard NO_LONG_WAIT: If the stored flag shows that the previous run may have granted a
+         * long lease, the acceptor waits for the length of one. */
         if (subsystem->allows_long_leases)
             repli_paxos_await_forgotten_leases(repl, true);
         repl->undecided--;

@@ -345,7 +345,8 @@ static void on_majority_synced(struct repl *repl, struct repli_sync *sync, int r
     if (w->responds)
         respond_committed(w->of, is_durable);
 
-    /* After a failure, the acceptors resolve the transaction themselves. */
+    /* Safeguard NO_COMMON_BARRIER: No partition receives DONE until the mutations of all partitions
+     * are durable. After a failure, the acceptors resolve the transaction themselves. */
     if (is_durable)
         repli_txn_release(w->of, true);
     free_commit_write(repl, w);

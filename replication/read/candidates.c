@@ -143,6 +143,8 @@ int repli_check_sources(const struct repl *repl, const struct ring_move *move, s
                                 "the departing replica %.*s has only just been marked down",
                                 BASE_SLICE_ARG(member->address));
 
+        /* Safeguard NO_OVERALL_QUORUM: A copy needs a quorum of all old replicas, including those
+         * that depart, because a smaller group may have missed an acknowledged write. */
         if (!has_live_quorum(repl, &move->from, NULL) ||
             !has_live_quorum(repl, &move->from, &member->dc))
             return base_err_set(

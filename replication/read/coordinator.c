@@ -494,11 +494,13 @@ static bool needs_another_round(const struct read_state *s, uint64_t rows, bool 
 /* Returns whether the page is a consistent snapshot, as a SERIAL read requires. Other levels always
  * pass.
  *
- * Replicas respond at different times, so the merge of differing pages may be a state that never
- * existed. For example, replica A responds, and then writes 1 and 2 complete in that order. Replica
- * B, which missed write 1 but received write 2, responds next. The merge shows write 2 without
- * write 1. A page is therefore accepted only if all replicas agree, or if two consecutive rounds
- * produced the same merged page. Agreement proves nothing if a repair may have given each replica
+ * Safeguard NO_SECOND_READ: A page is accepted only if all replicas agree, or if two consecutive
+ * rounds produced the same merged page. Replicas respond at different times, so the merge of
+ * differing pages may be a state that never existed. For example, replica A responds, and then
+ * writes 1 and 2 complete in that order. Replica B, which missed write 1 but received write 2,
+ * responds next. The merge shows write 2 without write 1.
+ *
+ * Safeguard NO_REPAIR_OVERLAP: Agreement does not suffice if a repair may have given each replica
  * the same part of a write. */
 static bool is_consistent_snapshot(struct read_state *s, const struct repli_fetch *f)
 {

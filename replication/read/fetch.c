@@ -107,8 +107,10 @@ static void mark_contact_failed(struct repli_contact *c, int rc, const char *tex
                  text && *text ? text : base_err_describe(rc));
 }
 
-/* Handles a replica's error. A rolled-back replica (invariant 7 in replica.c) is asked again, and
- * one more response is then required to make up for the writes that it may have lost. A copy
+/* Handles a replica's error.
+ *
+ * Safeguard NO_ROLLBACK_REFUSAL: A rolled-back replica (invariant 7 in replica.c) is asked again,
+ * and one more response is then required to make up for the writes that it may have lost. A copy
  * from a single source has no such response, so it fails. */
 static void on_read_failed(struct repli_contact *c, int rc, const char *text)
 {
@@ -252,6 +254,8 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
 static void take_local_result(struct repli_contact *c, struct repli_replica_read *r)
 {
     struct repli_fetch *f = c->fetch;
+
+    /* Safeguard NO_REPAIR_OVERLAP: A local read that overlaps a repair is marked as a peer's is. */
     f->overlaps_repair |= r->undecided_repairs != f->repl->undecided_repairs;
     if (r->rc != BASE_OK) {
         on_read_failed(c, r->rc, r->err.text);

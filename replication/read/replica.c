@@ -164,6 +164,8 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
                             "this node is not a replica for that range of table %.*s.%.*s",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
+    /* Safeguard NO_ROLLBACK_REFUSAL: A rolled-back replica refuses reads and copies, so that their
+     * coordinators count it only beside other replicas (invariant 7). */
     if (BASE_UNLIKELY(repl_is_rolled_back(repl)) &&
         (r->verb == REPL_VERB_READ ||
          (r->verb == REPL_VERB_COPY && !model_keyspace_is_diagnostic(table->keyspace))))
@@ -416,6 +418,9 @@ static void reply_to_peer(struct repl *repl, struct repli_replica_read *r)
             repli_stream_throttle_charge(repl, r->page.len /
                                                    (r->request.digest ? COPY_DIGEST_DIVISOR : 1));
         in->skipped_tombstones = (uint32_t)r->op.skipped_tombstones;
+
+        /* Safeguard NO_REPAIR_OVERLAP: The response is marked if a repair may have copied a part of
+         * an undecided value during the read. */
         in->overlaps_repair = r->undecided_repairs != repl->undecided_repairs;
         repli_reply(repl, in,
                     r->request.digest ? base_slice(r->digest, sizeof r->digest)
@@ -463,6 +468,9 @@ static bool begin_or_wait(struct repl *repl, struct repli_replica_read *r, uint6
         r->rc = base_err_set(&r->err, BASE_E_BUSY,
                              "this replica has lost Paxos state and serves only reads at ONE until "
                              "the range's other replicas have completed all earlier rounds");
+
+    /* Safeguard NO_READ_WAIT: The read waits for the undecided values that it covers
+     * (invariant 5). */
     if (BASE_UNLIKELY(repl->undecided) && r->rc == BASE_OK && !r->request.skip_paxos_wait &&
         repl->paxos_hooks->defer_read(repl, &r->request.cmd, &r->wait))
         return false;
@@ -610,6 +618,11 @@ void repli_replica_read_handle(struct repl *repl, struct repl_inbound *in)
         return;
     }
 
+    /* Safeguard NO_WAIT_FOR_ACCEPTED: A copy waits for the values that were accepted before the
+     * replicas changed, because the new replica has not received them.
+     *
+     * Safeguard NO_WAIT_FOR_CHECK: It also waits for the check for a rollback that follows a
+     * start. */
     if (in->message.verb == REPL_VERB_COPY &&
         (repl->writes_before_move > 0 || repl->paxos_hooks->has_unresolved_before_move(repl) ||
          repli_rollback_is_checking(repl) || is_copy_throttled(repl, in))) {

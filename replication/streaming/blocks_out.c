@@ -208,6 +208,10 @@ static int check_open_request(struct repl *repl, struct task *task,
                             "range ownership changed after the request was planned");
     if (!table || table->truncated_us != request->truncated_us)
         return base_err_set(err, BASE_E_STALE, "the table was dropped or truncated");
+
+    /* Safeguard NO_ROLLBACK_REFUSAL: A node that has detected its rollback exports nothing.
+     *
+     * Safeguard NO_WAIT_FOR_CHECK: A starting node exports nothing while it checks for one. */
     if (repl_is_rolled_back(repl))
         return base_err_set(err, BASE_E_CONDITION,
                             "this node runs on an old copy of its data directory");
@@ -274,7 +278,10 @@ static void execute_request(struct repl *repl, struct repl_inbound *in,
 }
 
 /* Returns whether the request must wait: OPEN for the writes and Paxos rounds from before the last
- * ownership change, and READ for the throttle. */
+ * ownership change, and READ for the throttle.
+ *
+ * Safeguard NO_WAIT_FOR_ACCEPTED: An export waits for the values that were accepted before the
+ * change, because the new replica has not received them. */
 static bool must_wait(struct repl *repl, const struct repli_blocks_request *request)
 {
     return request->kind == REPLI_BLOCKS_OPEN

@@ -153,8 +153,11 @@ static bool is_distrusted(const struct repl *repl, uint16_t member)
     return contains_id(&repl->streaming->distrusted, repl->ring->members[member].host_id);
 }
 
-/* Closes all copies and starts them again, because they may have relied on this member before it
- * detected its rollback. If memory runs out, its next report restarts them once more. */
+/* Closes all copies and starts them again. If memory runs out, the member's next report restarts
+ * them once more.
+ *
+ * Safeguard NO_COPY_AFTER_DETECTION: A copy that began before a rollback was known is never
+ * announced afterwards, because it may have relied on the rolled-back member. */
 static void distrust_source(struct repl *repl, struct base_uuid host_id)
 {
     base_buf_add(&repl->streaming->distrusted, host_id.bytes, sizeof host_id.bytes);
@@ -322,9 +325,11 @@ static void set_single_source(struct repli_copy *copy, struct base_uuid source)
 }
 
 /* Returns whether `move` has the same new replicas as the copy's range had in the snapshot
- * `before`. Otherwise the copy is outdated: this node may have missed a write that a majority of
- * the earlier set acknowledged, and may form a majority of the new set with others that lack it
- * too. */
+ * `before`.
+ *
+ * Safeguard NO_RESTART: A copy starts again if its move gets another target. This node may have
+ * missed a write that a majority of the earlier set acknowledged, and may form a majority of the
+ * new set with others that lack it too. */
 static bool has_same_target(const struct repl *repl, const struct ring_state *before,
                             const struct repli_copy *copy, const struct ring_move *move)
 {
@@ -537,7 +542,9 @@ static bool has_records_of(const struct repl *repl, const struct repli_copy *cop
  * record of a completed round, both to recognize the older values that an absent replica may still
  * hold, and to show a coordinator that another node has completed its transaction. The records are
  * sufficient if they include those of the replica that this node replaces or, for each absent
- * replica, those of a majority of its data centre (of all replicas, under SimpleStrategy). */
+ * replica, those of a majority of its data centre (of all replicas, under SimpleStrategy).
+ *
+ * Safeguard NO_ROLLBACK_REFUSAL: The records of a rolled-back member count towards neither. */
 static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
                                const struct ring_move *move)
 {
@@ -596,6 +603,8 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
         return;
     }
 
+    /* Safeguard NO_RECORDS: A copy is ready only once it also has the done ballots of enough old
+     * replicas. */
     if (has_enough_records(repl, copy, move)) {
         repl->streaming->active--;
         set_ready(repl, copy);

@@ -206,7 +206,9 @@ static int group_mutations(struct planner *p, struct base_slice mutations, size_
 
 /* Sets `sides` to the replica sets in which the consistency level must be met, and returns their
  * number. That is the write set, or both the old and the new replicas while the range moves. The
- * move may either finish or be aborted, so each set must have the write, even at ANY. */
+ * move may either finish or be aborted, so each set must have the write, even at ANY.
+ *
+ * Safeguard NO_JOINT_QUORUM: A write is acknowledged only once both sets have met its level. */
 static unsigned get_replica_sets(const struct repli_write_unit *unit,
                                  const struct ring_set *sides[2])
 {

@@ -147,6 +147,9 @@ static int validate_mutations(struct repl *repl, const struct repl_inbound *in,
     *out = (struct validation){0};
     BASE_TRY(repli_write_check_allowed(repl, false, err));
     BASE_TRY(repli_check_purge_horizon(repl, in->message.epoch, err));
+
+    /* Safeguard NO_PLACEMENT_EPOCH: A write that was planned before the replicas changed is
+     * refused, because a new replica may already have copied from this one. */
     if (in->message.epoch < repl->ring->placement_epoch)
         return base_err_set(err, BASE_E_STALE,
                             "range ownership changed after the request was planned");

@@ -13,6 +13,7 @@ dist_check_SCRIPTS += \
 	tests/lint/layout \
 	tests/lint/must_fail \
 	tests/lint/paths \
+	tests/lint/safeguards \
 	tests/lint/sqlite_version \
 	tests/lint/stack \
 	tests/lint/symbols
@@ -29,6 +30,7 @@ TESTS += \
 	tests/lint/layout \
 	tests/lint/must_fail \
 	tests/lint/paths \
+	tests/lint/safeguards \
 	tests/lint/sqlite_version \
 	tests/lint/stack \
 	tests/lint/symbols

@@ -41,6 +41,8 @@ static void accept_lease(struct pagesi_head *head, const struct model_db_request
     pthread_mutex_lock(&lease->mutex);
     lease->trip_ns = elapsed_ns - pagesi_min(head->reply.held_ns, elapsed_ns);
     if (lease_ns && request->lease == lease->id) {
+        /* Safeguard NO_NESTED_LEASE: The reader counts its lease from before it sent the request,
+         * so that the lease ends no later than the leader's. */
         lease->until_ns = sent_ns + model_db_shorten_lease(lease_ns);
         if (request->kind != MODEL_DB_WATCH)
             lease->commit_id = head->state.tip.commit_id;
