@@ -638,7 +638,9 @@ static void on_value_stored(struct repl_store_op *op)
 
     repli_paxos_record_accept_latency(repl, repli_now(repl) - request->accepted_ns);
     repli_rollback_note_vote(repl);
-    if (request->verb == REPL_VERB_PAXOS_CHAIN) {
+
+    /* Safeguard NO_PARTIAL_ACCEPTANCE: A partial vote allows no early reply. */
+    if (request->verb == REPL_VERB_PAXOS_CHAIN && !request->promise.is_partial) {
         request->instance->chained = request->ballot;
         repl->paxos->on_chained(repl);
     }
@@ -678,6 +680,10 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
         return;
     }
 
+    /* Safeguard NO_PARTIAL_ACCEPTANCE: After a rollback, every vote is partial. The request, or the
+     * PREPARE of its standing ballot, may have been in flight since before a forgotten promise. */
+    request->promise.is_partial = repli_rollback_is_suspected(repl);
+
     const uint64_t next_ballot = request->ballot + REPLI_BALLOT_NODE_SLOTS;
     if (is_standing && next_ballot > repl->paxos->reserved) {
         /* Safeguard NO_RESERVATION: A CHAIN promises the next ballot, so the reservation must cover
@@ -705,10 +711,6 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
         promise_standing_ballot(repl, request, next_ballot);
     else
         repli_standing_interrupt(repl, i, REPLI_BY_ACCEPT);
-
-    /* Safeguard NO_PARTIAL_ACCEPTANCE: After a rollback, the vote on an ACCEPT is partial. The
-     * ACCEPT may have been in flight since before a promise that this node has forgotten. */
-    request->promise.is_partial = !is_standing && repli_rollback_is_suspected(repl);
 
     request->store_op.rc = rc;
     request->store_op.accepted_epoch = request->epoch;

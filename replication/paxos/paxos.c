@@ -78,7 +78,7 @@ static bool has_unresolved_before_move(const struct repl *repl)
 {
     const struct repli_paxos *subsystem = repl->paxos;
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key)
-        if (i->accepted && i->epoch < repl->ring->placement_epoch)
+        if (repli_instance_predates_ring_change(repl, i))
             return true;
     return !subsystem->loaded || repli_paxos_awaits_live_members(repl);
 }

@@ -308,7 +308,7 @@ bool repli_vote_written(const struct repli_vote *vote)
  * suffice for LOCAL_SERIAL by themselves, because another data centre may hold the value.
  *
  * Safeguard NO_PARTIAL_ACCEPTANCE: The same rule applies to the partial vote of a rolled-back
- * acceptor on an ACCEPT. */
+ * acceptor on an ACCEPT, a CHAIN or a RENEW. */
 static unsigned count_set_votes(const struct repl *repl, const struct repli_round *r,
                                 const struct repli_requirement *need,
                                 const struct ring_set *replica_set, const struct base_slice *dc,

@@ -7,12 +7,14 @@
 #include <stdlib.h>
 
 #include "base/consistency.h"
+#include "model/database/messages.h"
 #include "model/page/page.h"
 #include "model/row/condition.h"
 #include "model/row/read.h"
 #include "model/schema/change.h"
 #include "model/type/key.h"
 #include "replication/paxos/paxos_private.h"
+#include "replication/paxos/standing.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
@@ -706,15 +708,18 @@ static void run_seed(uint64_t seed)
 
 static const struct repl *rolled_back;
 
-/* The node `rolled_back` is suspected only while it has a value, so its promise counts in full. */
+/* The node `rolled_back` is suspected only after its first promise, which counts in full. */
+static uint64_t first_promise_ns;
 bool __real_repli_rollback_is_suspected(const struct repl *repl);
 bool __wrap_repli_rollback_is_suspected(const struct repl *repl);
 bool __wrap_repli_rollback_is_suspected(const struct repl *repl)
 {
     if (repl == rolled_back)
         BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
-            if (i->accepted)
-                return true;
+            if (i->promised && !first_promise_ns)
+                first_promise_ns = w.now_ns;
+    if (repl == rolled_back && first_promise_ns && w.now_ns > first_promise_ns)
+        return true;
     return __real_repli_rollback_is_suspected(repl);
 }
 
@@ -728,10 +733,77 @@ TEST_LOOP(acceptance_of_a_rolled_back_replica_is_partial, 0, 2)
     cluster_run(&w, 10 * CLUSTER_S);
     wt_isolate(2, true);
     rolled_back = _i ? w.nodes[1].repl : NULL;
+    first_promise_ns = 0;
 
     begin_cas(&t, 0, 1, NULL, "a", BASE_CL_ONE);
     ck_assert_msg((wt_finish(&t) == BASE_OK) == !rolled_back, "%s", wt_outcome.err.text);
     rolled_back = NULL;
+    wt_write_fini(&t);
+    wt_end();
+}
+
+static void note_standing_result(struct repl *repl, void *rc, enum repli_standing_phase phase,
+                                 const struct base_err *result, struct base_slice rows)
+{
+    (void)repl, (void)phase, (void)rows;
+    *(int *)rc = result->code;
+}
+
+static void ignore_wake(struct repl *repl, struct repli_timer *timer)
+{
+    (void)repl, (void)timer;
+}
+
+/* The PREPARE of a standing ballot may likewise have been in flight during the rollback, so the
+ * replica's promise of that ballot does not make its vote on a RENEW or a CHAIN whole. */
+TEST_LOOP(standing_vote_of_a_rolled_back_replica_is_partial, 0, 4)
+{
+    struct wt_write t;
+    struct model_mutation m;
+    struct repli_timer wake = {.fired = ignore_wake};
+    int rc = BASE_E_INTERNAL;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = 1});
+    wt_start_all();
+    cluster_run(&w, 10 * CLUSTER_S);
+    wt_isolate(2, true);
+
+    wt_write_init(&t, BASE_CL_QUORUM);
+    wt_add(&t, 0, 1, 1, "a", 0);
+    const struct base_slice mutation = base_buf_view(&t.mutations);
+    struct base_reader in = base_reader(mutation);
+    struct base_slice ckey, row;
+    ck_assert(model_mutation_decode(&in, &m) && model_mutation_next_row(&m.rows, &ckey, &row));
+
+    struct repl *repl = w.nodes[0].repl;
+    repli_event_begin(repl);
+    struct repli_standing *standing = repli_standing_new(repl, m.table_id, m.pkey);
+    standing->done = note_standing_result;
+    standing->ctx = &rc;
+    standing->wake = &wake;
+    standing->lease_ns = MODEL_DB_LEASE_NS;
+    repli_standing_acquire(repl, standing, &ckey, 1);
+    repli_event_end(repl);
+    while (rc == BASE_E_INTERNAL)
+        cluster_run(&w, CLUSTER_MS);
+    ck_assert_int_eq(rc, BASE_OK);
+
+    rolled_back = _i & 1 ? w.nodes[1].repl : NULL;
+    first_promise_ns = w.now_ns;
+    rc = BASE_E_INTERNAL;
+    repli_event_begin(repl);
+    repli_standing_propose(repl, standing, _i & 2 ? mutation : (struct base_slice){0});
+    repli_event_end(repl);
+    while (rc == BASE_E_INTERNAL)
+        cluster_run(&w, CLUSTER_MS);
+    ck_assert((rc == BASE_OK) == !rolled_back);
+    rolled_back = NULL;
+
+    repli_event_begin(repl);
+    if (standing->phase != REPLI_STANDING_NONE)
+        repli_standing_release(repl, standing);
+    repli_standing_free(repl, standing);
+    repli_timer_disarm(repl, &wake);
+    repli_event_end(repl);
     wt_write_fini(&t);
     wt_end();
 }
