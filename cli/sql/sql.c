@@ -87,13 +87,21 @@ static const char *get_ordinary_advice(const struct cli_sql *sql)
                : "; for an ordinary table, run `ringlet sql FILE` and use its plain name";
 }
 
+/* Returns the first word of the first statement in *rest, and advances past it. */
+static struct base_slice take_verb(struct base_slice *rest)
+{
+    struct base_slice verb;
+    while (sql_token_is(verb = sql_next_token(rest), ";"))
+        ;
+    return verb;
+}
+
 /* Returns the length of the first statement of `text`, with its semicolon, if that is ALTER TABLE,
  * CREATE INDEX or DROP INDEX. Otherwise returns 0. */
 static size_t measure_alteration(const char *text)
 {
-    struct base_slice rest = base_slice_str(text), verb;
-    while (sql_token_is(verb = sql_next_token(&rest), ";"))
-        ;
+    struct base_slice rest = base_slice_str(text);
+    const struct base_slice verb = take_verb(&rest);
     if (!sql_token_is(verb, "alter") && !(sql_is_one_of(verb, "create drop") &&
                                           sql_is_one_of(sql_next_token(&rest), "index unique")))
         return 0;
@@ -160,6 +168,20 @@ static int run_alteration(struct cli_sql *sql, const char *text, size_t len, str
     return rc;
 }
 
+/* Returns the result of an alteration under --safe, which lacks ringlet_alter(). `rc` is the result
+ * of compiling it. A DROP INDEX that SQLite ignores may have named a partitioned table's index. */
+static int refuse_alteration(const char *text, int rc, struct base_err *err)
+{
+    struct base_slice rest = base_slice_str(text);
+    if (rc == BASE_OK && !sql_token_is(take_verb(&rest), "drop"))
+        return BASE_OK;
+
+    return base_err_set(err, BASE_E_INVALID,
+                        "%s; to alter a partitioned table or its indexes, use `ringlet sql` "
+                        "without --safe",
+                        rc == BASE_OK ? "no ordinary table has this index" : base_err_text(err));
+}
+
 /* Compiles a statement with the keyspaces that it needs. One that alters or indexes a table, and
  * that SQLite refuses or ignores, is run by ringlet_alter() instead, and *out is then NULL. */
 static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt **out,
@@ -181,6 +203,9 @@ static int prepare_statement(struct cli_sql *sql, const char *text, sqlite3_stmt
 
     rc = compile(sql, text, out, rest, err);
     if (alteration_len && !sql->is_definition_refused) {
+        if (sql->safe)
+            return rc == BASE_OK && sql->has_action ? rc : refuse_alteration(text, rc, err);
+
         sqlite3_finalize(*out);
         *out = NULL;
         *rest = text + alteration_len;

@@ -73,10 +73,11 @@ int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const cha
 {
     sqlite3_stmt *row;
     *out = NULL;
+    const bool has_mirror = a->host->partitioned && sqlite3_stricmp(schema, "main") == 0;
     int rc = vtabi_prepare(a->host->db, &row, a->err,
-                           "SELECT name FROM pragma_database_list WHERE name = coalesce(%Q, name) "
-                           "COLLATE NOCASE ORDER BY name <> 'temp', seq",
-                           schema);
+                           "SELECT name FROM pragma_database_list WHERE name COLLATE NOCASE IN "
+                           "(coalesce(%Q, name), %Q) ORDER BY name <> 'temp', seq",
+                           schema, has_mirror ? VTABI_PARTITIONED : NULL);
 
     while (rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW) {
         if ((schema = copy_text(a, row, 0)) && strcmp(schema, NODE_BARRIER_SCHEMA) == 0)
@@ -586,10 +587,19 @@ static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *nam
 static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
     BASE_ASSERT(sqlite3_get_autocommit(a->host->db));
+    const char *used = NULL;
+    if (a->table->is_mirrored &&
+        (a->statement.kind == SQL_DROP_COLUMN || a->statement.kind == SQL_RENAME_COLUMN))
+        BASE_TRY(list_used_columns(a, "main", "main", &used));
     BASE_TRY(vtabi_exec(a->host->db, a->err, "SAVEPOINT ringlet_alter"));
 
+    /* alter_stand_in() will write the main database. SQLite waits for that lock only in a
+     * transaction that has not read it. */
+    int rc = used ? vtabi_exec(a->host->db, a->err, NOTIFY, "main", "main") : BASE_OK;
+    if (rc == BASE_OK)
+        rc = change_table(a, name);
+
     /* After step 2, the error's code must not invite a retry. */
-    int rc = change_table(a, name);
     if (rc == BASE_OK && commit_file(a, name) != BASE_OK)
         rc =
             base_err_wrap(a->err, BASE_E_UNKNOWN,

@@ -38,7 +38,8 @@ BASE_MUST int vtabi_run_alter(struct vtabi_host *host, const char *text, struct 
 /* Makes the definitions of the tables that the main file owns state what CQL has changed. It does
  * nothing in a transaction or beside another statement, and ignores failures. */
 void vtabi_correct_schema(struct vtabi_host *host);
-/* Lists the tables and views that have this schema and name. NULL matches any. */
+/* Lists the tables and views that have this schema and name. NULL matches any. A replicated `main`
+ * includes its partitioned tables, as a file does. */
 BASE_MUST int vtabi_alter_list_tables(struct vtabi_alter *a, const char *schema, const char *name,
                                       struct vtabi_table_name **out);
 /* Connects a table in place of the previous one, and looks it up if it is a Ringlet table. */

@@ -102,7 +102,7 @@ def _explain(error: Any) -> None:
 
 _GAP = r"(?:\s|--[^\n]*\n|/\*(?:[^*]|\*(?!/))*\*/)"
 #: The statements that `ringlet_alter` takes. The group matches those that SQLite would ignore for a partitioned table.
-_ALTERATION = re.compile(rf"{_GAP}*(?:ALTER\b|CREATE{_GAP}+(?:INDEX|UNIQUE)\b|DROP{_GAP}+INDEX\b({_GAP}+IF\b)?)", re.I)
+_ALTERATION = re.compile(rf"(?:{_GAP}|[;\ufeff])*(?:ALTER\b|CREATE{_GAP}+(?:INDEX|UNIQUE)\b|DROP{_GAP}+INDEX\b({_GAP}+IF\b)?)", re.I)
 
 
 def _split(script: str) -> Iterator[str]:
@@ -132,6 +132,13 @@ def _altering(base: Any) -> Any:
                     raise
         return dbapi.Cursor.execute(self, "SELECT 1 WHERE ringlet_alter(?)", (sql,))  # it returns no row
 
+    def executemany(self: Any, sql: Any, rows: Any) -> Any:
+        if not (isinstance(sql, str) and _ALTERATION.match(sql)):
+            return inherited.executemany(self, sql, rows)
+        for row in rows:
+            execute(self, sql, row)
+        return self
+
     def executescript(self: Any, script: Any) -> Any:
         statements = list(_split(script)) if isinstance(script, str) and re.search("(?i)alter|index", script) else []
         if not any(map(_ALTERATION.match, statements)):
@@ -155,9 +162,10 @@ def _altering(base: Any) -> Any:
 
     shortcuts = {
         "execute": lambda self, *arguments: self.cursor().execute(*arguments),
+        "executemany": lambda self, sql, rows: self.cursor().executemany(sql, rows),
         "executescript": lambda self, script: self.cursor().executescript(script),
     }
-    methods: Dict[str, Any] = {"execute": execute, "executescript": executescript}
+    methods: Dict[str, Any] = {"execute": execute, "executemany": executemany, "executescript": executescript}
     if hasattr(base, "cursor"):  # the original shortcuts do not call cursor()
         methods = {name: call for name, call in shortcuts.items() if getattr(base, name) is getattr(dbapi.Connection, name)}
         methods["cursor"] = cursor

@@ -233,6 +233,8 @@ int sql_statement_parse(struct base_arena *arena, struct base_slice text, struct
     struct sqli_parser p;
     *out = (struct sql_statement){0};
     sqli_parser_init(&p, arena, text, &unused, err);
+    while (sqli_parser_accept(&p, ";"))
+        ;
 
     if (!base_utf8_valid(text)) {
         sqli_parser_fail(&p, BASE_E_SYNTAX, "the statement is not valid UTF-8");
