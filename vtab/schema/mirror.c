@@ -200,8 +200,7 @@ struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node
     struct sql_definition now = old;
     if (old.removed_constraint || sql_definition_complete(arena, schema, table, &now, NULL))
         return text;
-    if (strcmp(sql_definition_hash(&old).text, sql_definition_hash(&now).text) != 0)
-        text = now.arguments;
+    text = now.arguments;
 
     /* The normal form has no options that locate the table. */
     if (old.names_table || old.node_spec.len || !old.omits_keyspace)
@@ -401,7 +400,8 @@ uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
         hash = mix(mix(hash, model_table_get_sql_definition(table)),
                    get_entry(table, NODE_SQL_OPTIONS_KEY));
         for (size_t i = 0; i < table->column_count; i++)
-            hash = mix(hash + table->columns[i].id, table->columns[i].name);
+            hash = mix(mix(hash + table->columns[i].id, table->columns[i].name),
+                       table->columns[i].check);
         for (size_t i = 0; i < model_table_option_count; i++)
             hash = mix_option(hash, table, &model_table_option_list[i]);
     }

@@ -68,7 +68,8 @@ bool sql_index_uses_column(const struct sql_index *index, struct base_slice name
 void sql_index_put_renamed(const struct sql_index *index, struct base_slice name,
                            struct base_slice new_name, struct base_buf *out);
 
-/* Makes a definition list exactly the columns that SQL sees in `table`, which CQL may have altered.
+/* Makes a definition list exactly the columns that SQL sees in `table`, which CQL may have altered,
+ * and their CHECKs. A CHECK that CQL has changed is written in CQL's syntax.
  * A definition without columns gets them all, and the primary key. */
 BASE_MUST int sql_definition_complete(struct base_arena *arena, const struct model_schema *schema,
                                       const struct model_table *table,

@@ -308,6 +308,7 @@ static void parse_column_constraints(struct sqli_parser *p, struct sql_declared_
     SQLI_PARSER_PRINT(p, &p->columns, "%s %.*s", is_static ? " STATIC" : "", BASE_SLICE_ARG(mask));
     if ((column->has_check = check.len > 0))
         SQLI_PARSER_PRINT(p, &p->columns, " %.*s", BASE_SLICE_ARG(check));
+    column->cql_check = check;
     column->type = type;
     column->cql_end = p->columns.len;
 }

@@ -73,6 +73,7 @@ struct sql_declared_column {
     struct sql_default default_value;
     bool has_check; /* in the syntax of either language */
     struct sql_check *checks;
+    struct base_slice cql_check;   /* the text of its CHECK in CQL's syntax, or empty */
     const struct model_type *type; /* the result of sqli_parse_type() */
     int precision;                 /* the first number in the size of the type, or 0 */
     size_t cql_end;                /* for the parser: where the column's CQL text ends */

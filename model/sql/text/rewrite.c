@@ -250,6 +250,130 @@ static int correct_columns(struct base_arena *arena, const struct model_table *t
     return BASE_OK;
 }
 
+/* Adds a CHECK in CQL's syntax with the terms of `column` that `listed` does not state in SQL's.
+ * Returns false if `listed` states one that the column lacks. */
+static bool put_other_terms(struct base_arena *arena, const struct model_column *column,
+                            const struct sql_declared_column *listed, struct base_buf *out)
+{
+    struct base_buf terms = sqli_make_buffer(arena), name = sqli_make_buffer(arena);
+    struct model_check_term term;
+    size_t missing_count = 0;
+    for (const struct sql_check *check = listed->checks; check; check = check->next)
+        missing_count++;
+
+    for (struct base_reader in = base_reader(column->check); model_check_get_term(&in, &term);)
+        if (sql_find_check(listed, &term))
+            missing_count--;
+        else if (term.subject != MODEL_CHECK_NOT_NULL || !listed->is_not_null)
+            base_buf_record(out, model_check_put_term(&term, &terms));
+
+    struct model_column other = *column;
+    other.check = base_buf_view(&terms);
+    if (terms.len) {
+        base_buf_add_str(out, " CHECK ");
+        base_buf_record(out, model_put_quoted(&name, column->name));
+        model_check_print(&other, base_buf_view(&name), out);
+    }
+    return missing_count == 0;
+}
+
+/* Returns true if two texts differ only in spaces, and in the case and the quotes of names. */
+static bool has_same_tokens(struct base_slice a, struct base_slice b)
+{
+    struct base_slice x, y;
+    do {
+        x = sql_next_token(&a);
+        y = sql_next_token(&b);
+    } while (x.len && y.len &&
+             (x.data[0] == '\''
+                  ? base_slice_equal(x, y)
+                  : base_slice_equal_nocase(sql_strip_quotes(x), sql_strip_quotes(y))));
+    return !x.len && !y.len;
+}
+
+static struct base_slice peek_token(struct base_slice text)
+{
+    return sql_next_token(&text);
+}
+
+/* Advances past what follows the word CHECK, and returns true if that has CQL's syntax. Such a
+ * CHECK has no parentheses, and ends at PRIMARY KEY or with its element. */
+static bool skip_check(struct base_slice *rest)
+{
+    const bool is_cql = !sql_token_is(peek_token(*rest), "(");
+    int depth = 0;
+    do {
+        const struct base_slice token = sql_next_token(rest);
+        depth += sql_token_is(token, "(") - sql_token_is(token, ")");
+    } while (rest->len && (is_cql ? !sql_token_is(peek_token(*rest), "primary") : depth > 0));
+    return is_cql;
+}
+
+/* Adds an element without the CHECKs of the column `name`, unless nothing else is left of it. */
+static void put_without_checks(const struct sql_element *element, struct base_slice name,
+                               struct base_buf *out)
+{
+    struct base_slice rest = element->text;
+    const size_t before = out->len;
+    put_element(element->kind == SQL_ELEMENT_CONSTRAINT ? BASE_SLICE_LIT("")
+                                                        : split_element(element, &rest),
+                out);
+
+    while (rest.len) {
+        const uint8_t *from = rest.data;
+        struct base_slice word = sql_next_token(&rest);
+        if (sql_token_is(word, "constraint") && sql_next_token(&rest).len)
+            word = sql_next_token(&rest);
+
+        const bool is_check = element->kind != SQL_ELEMENT_OPTION && sql_token_is(word, "check");
+        const bool is_cql = is_check && skip_check(&rest);
+        const struct base_slice clause = base_slice(from, (size_t)(rest.data - from));
+        if (!(is_cql ? defines_column(element, name)
+                     : is_check && replace_references(clause, CLAUSE_OTHER, name, name, NULL)))
+            base_buf_add_slice(out, clause);
+    }
+
+    if (before && out->len == before + strlen(", "))
+        out->len = before;
+}
+
+/* Gives the column at `index` the CHECK that it has in `table`, unless the definition states that.
+ * This also removes a CHECK that the column shares with others. */
+static int correct_check(struct base_arena *arena, const struct model_table *table,
+                         struct sql_definition *definition, int index, struct base_err *err)
+{
+    struct sql_declared_column listed = definition->declared[index];
+    const struct model_column *column = sql_find_listed_column(table, &listed);
+    struct base_buf out = sqli_make_buffer(arena);
+    if (!column || (put_other_terms(arena, column, &listed, &out) &&
+                    has_same_tokens(base_buf_view(&out), listed.cql_check)))
+        return base_err_explain(err, base_buf_end(&out), "rewrite the definition");
+
+    base_buf_reset(&out);
+    listed.checks = NULL;
+    for (const struct sql_element *e = definition->elements; e; e = e->next) {
+        put_without_checks(e, listed.name, &out);
+        if (e->kind == SQL_ELEMENT_COLUMN && index-- == 0)
+            put_other_terms(arena, column, &listed, &out);
+    }
+    return parse_again(arena, &out, definition, err);
+}
+
+/* Corrects all CHECKs. A column that has lost a shared one gets its own in the next pass. */
+static int correct_checks(struct base_arena *arena, const struct model_table *table,
+                          struct sql_definition *definition, struct base_err *err)
+{
+    struct base_slice before = {0};
+    for (int pass = 0; pass < definition->column_count && !definition->removed_constraint &&
+                       !base_slice_equal(before, definition->arguments);
+         pass++) {
+        before = definition->arguments;
+        for (int i = 0; i < definition->column_count; i++)
+            BASE_TRY(correct_check(arena, table, definition, i, err));
+    }
+    return BASE_OK;
+}
+
 int sql_definition_complete(struct base_arena *arena, const struct model_schema *schema,
                             const struct model_table *table, struct sql_definition *definition,
                             struct base_err *err)
@@ -268,10 +392,13 @@ int sql_definition_complete(struct base_arena *arena, const struct model_schema 
     if (!definition->column_count) {
         base_buf_add_str(&added, ", ");
         put_primary_key(table, &added);
-        return parse_again(arena, &added, definition, err);
+        BASE_TRY(parse_again(arena, &added, definition, err));
+    } else {
+        BASE_TRY(base_err_explain(err, base_buf_end(&added), "rewrite the definition"));
+        if (added.len)
+            BASE_TRY(sql_definition_add(arena, definition, base_buf_view(&added), err));
     }
-    BASE_TRY(base_err_explain(err, base_buf_end(&added), "rewrite the definition"));
-    return added.len ? sql_definition_add(arena, definition, base_buf_view(&added), err) : BASE_OK;
+    return correct_checks(arena, table, definition, err);
 }
 
 int sql_definition_spell_floats(struct base_arena *arena, const struct model_table *table,
