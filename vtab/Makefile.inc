@@ -31,6 +31,7 @@ libvtab_la_SOURCES = \
 	vtab/pages/link.c \
 	vtab/pages/link.h \
 	vtab/pages/names.c \
+	vtab/pages/overlay.c \
 	vtab/pages/pragmas.c \
 	vtab/pages/scan.c \
 	vtab/pages/timing.c \

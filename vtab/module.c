@@ -419,6 +419,12 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         BASE_TRY(vtabi_shadow_create(table, err));
     else
         BASE_TRY(vtabi_create_declared_indexes(table, err));
+
+    /* The record of an owned table without node= has its own notice. */
+    if (vtabi_get_path(table->host->db, table->schema) &&
+        (!table->is_owned || table->node_spec.len))
+        BASE_TRY(vtabi_registry_put_notice(table->host->db, table->schema, err));
+
     if (table->is_mirrored && !table->attached)
         BASE_TRY(vtabi_partitioned_remember(table, definition.arguments, err));
     if (table->is_mirrored)

@@ -28,10 +28,32 @@ static struct pages_connection *get_connection(const struct vtabi_file *file)
     return pages_client_get_connection(file->client);
 }
 
+/* Returns a number that identifies the contents under the overlay. */
+static uint64_t get_sequence(const struct vtabi_file *file)
+{
+    return file->view == VTABI_VIEW_SNAPSHOT ? pages_get_sequence(get_connection(file))
+                                             : UINT64_MAX - file->view;
+}
+
+static bool shows_overlay(const struct vtabi_file *file)
+{
+    return file->overlay.pages && file->overlay.state != VTABI_OVERLAY_STORED;
+}
+
+static int read_bytes(const struct vtabi_file *file, uint64_t offset, void *out, size_t len,
+                      struct base_err *err)
+{
+    if (shows_overlay(file) && vtabi_overlay_read(&file->overlay, offset, out, len))
+        return BASE_OK;
+    return pages_read(get_connection(file), offset, out, len, err);
+}
+
 static uint64_t get_size(const struct vtabi_file *file)
 {
     if (file->lock && file->view == VTABI_VIEW_SEALED)
         return VTABI_SEALED_SIZE;
+    if (file->lock && shows_overlay(file))
+        return file->overlay.size;
     return file->view == VTABI_VIEW_BLANK ? 0 : pages_get_size(get_connection(file));
 }
 
@@ -209,7 +231,8 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
                                                                     : VTABI_IOERR_UNAVAILABLE;
 
     /* After each SHARED lock, SQLite compares the counters at this offset with its cache. */
-    if (file->has_stale_cache && file->lock && offset == VTAB_HEADER_COUNTER_AT && amount == 16) {
+    if (file->has_stale_cache && file->lock && !file->is_in_check &&
+        offset == VTAB_HEADER_COUNTER_AT && amount == 16) {
         file->has_stale_cache = false;
         memset(out, 0xff, (size_t)amount);
         return SQLITE_OK;
@@ -225,7 +248,7 @@ static int file_read(sqlite3_file *handle, void *out, int amount, sqlite3_int64 
         len = size - offset;
     }
 
-    const int rc = pages_read(get_connection(file), offset, out, len, &err);
+    const int rc = read_bytes(file, offset, out, len, &err);
     if (rc != BASE_OK)
         return report_read(file, rc, &err);
     if (len >= PAGE_SIZE_MIN)
@@ -273,30 +296,68 @@ static int take_deferred_turn(struct vtabi_file *file, struct base_err *err)
     return BASE_OK;
 }
 
+/* Takes the turn, and makes the overlay a part of the transaction. */
+static int prepare_to_store(struct vtabi_file *file, struct base_err *err)
+{
+    BASE_TRY(take_deferred_turn(file, err));
+    if (!shows_overlay(file))
+        return BASE_OK;
+
+    file->overlay.state = VTABI_OVERLAY_STORED;
+    return vtabi_overlay_store(&file->overlay, get_connection(file), err);
+}
+
+enum { LEAF = 13, CELL_COUNT_AT = VTAB_HEADER_SIZE + 3 };
+
 /* Returns true for the first page of a database without objects, user_version and application_id.
  * SQLite writes that page only in a commit, and before all others of that commit. */
 static bool is_blank(const uint8_t *page)
 {
-    enum { APPLICATION_ID_AT = 68, LEAF = 13, CELL_COUNT_AT = VTAB_HEADER_SIZE + 3 };
+    enum { APPLICATION_ID_AT = 68 };
     return page[VTAB_HEADER_SIZE] == LEAF && !base_get_be16(page + CELL_COUNT_AT) &&
            !base_get_be32(page + VTAB_HEADER_USER_VERSION_AT) &&
            !base_get_be32(page + APPLICATION_ID_AT);
 }
 
+/* Returns true for the first page of a commit that leaves the overlay's object alone in the
+ * database, with the same schema cookie and settings. CREATE VIRTUAL TABLE makes such commits. */
+static bool has_only_overlay(const struct vtabi_file *file, const uint8_t *page)
+{
+    uint8_t count[2];
+    return shows_overlay(file) &&
+           vtabi_overlay_read(&file->overlay, CELL_COUNT_AT, count, sizeof count) &&
+           base_get_be16(count) == 1 && page[VTAB_HEADER_SIZE] == LEAF &&
+           base_get_be16(page + CELL_COUNT_AT) == 1 &&
+           memcmp(page + VTAB_HEADER_COOKIE_AT, file->first_header + VTAB_HEADER_COOKIE_AT,
+                  VTAB_HEADER_VALID_FOR_AT - VTAB_HEADER_COOKIE_AT) == 0;
+}
+
 static int file_write(sqlite3_file *handle, const void *data, int amount, sqlite3_int64 offset)
 {
     struct vtabi_file *file = get_file(handle);
+    struct vtabi_overlay *overlay = &file->overlay;
+    const struct base_slice page = base_slice(data, (size_t)amount);
     struct base_err err;
     base_err_clear(&err);
+
+    if (file->lock > SQLITE_LOCK_SHARED && offset == 0 && has_only_overlay(file, data))
+        overlay->state = VTABI_OVERLAY_WRITTEN;
+    if (file->lock == SQLITE_LOCK_SHARED || overlay->state == VTABI_OVERLAY_WRITTEN) {
+        overlay->size = get_size(file);
+        overlay->sequence = get_sequence(file);
+        return vtabi_file_report(file, vtabi_overlay_write(overlay, (uint64_t)offset, page, &err),
+                                 &err);
+    }
+
     file->has_stale_cache |= file->defers_turn && offset == 0 && is_blank(data);
     if (file->defers_turn && file->has_stale_cache)
         return SQLITE_OK;
 
-    BASE_TRY(report_write(file, take_deferred_turn(file, &err), &err));
+    BASE_TRY(report_write(file, prepare_to_store(file, &err), &err));
     file->has_written = true;
     if (offset == 0)
         watch_free_pages(get_connection(file), data, amount);
-    const int rc = pages_write(get_connection(file), (uint64_t)offset, data, (size_t)amount, &err);
+    const int rc = pages_write(get_connection(file), (uint64_t)offset, data, page.len, &err);
     return report_write(file, rc, &err);
 }
 
@@ -305,7 +366,9 @@ static int file_truncate(sqlite3_file *handle, sqlite3_int64 size)
     struct vtabi_file *file = get_file(handle);
     struct base_err err;
     base_err_clear(&err);
-    if (file->defers_turn)
+    if (shows_overlay(file))
+        file->overlay.size = (uint64_t)size;
+    if (file->defers_turn || shows_overlay(file))
         return SQLITE_OK;
     return report_write(file, pages_truncate(get_connection(file), (uint64_t)size, &err), &err);
 }
@@ -335,10 +398,19 @@ static int run_check(sqlite3_file *handle, bool is_commit, struct base_err *err)
 {
     struct vtabi_file *file = get_file(handle);
     const unsigned error_count = file->error_count;
+    file->is_in_check = true;
     const int rc = file->check ? file->check(*file->db, handle, is_commit, err) : BASE_OK;
+    file->is_in_check = false;
     if (rc == BASE_E_IO && file->error_count != error_count)
         return base_err_set(err, file->error.code, "%s", file->error.text);
     return rc;
+}
+
+/* A commit of another client may have the same change counter as the overlay. */
+void vtabi_file_drop_overlay(struct vtabi_file *file)
+{
+    file->has_stale_cache |= file->overlay.pages != NULL;
+    vtabi_overlay_clear(&file->overlay);
 }
 
 /* Completes the SHARED lock of a file that has a new snapshot. */
@@ -458,9 +530,9 @@ static int take_turn(struct vtabi_file *file, struct base_err *err)
                             "a local database has replaced the link %s; open it again", file->path);
 
     memset(file->first_header, 0, sizeof file->first_header);
-    if (!(file->was_empty = pages_get_size(get_connection(file)) < VTAB_HEADER_SIZE))
-        BASE_TRY(pages_read(get_connection(file), 0, file->first_header, sizeof file->first_header,
-                            err));
+    file->was_empty = pages_get_size(get_connection(file)) < VTAB_HEADER_SIZE;
+    if (get_size(file) >= VTAB_HEADER_SIZE)
+        BASE_TRY(read_bytes(file, 0, file->first_header, sizeof file->first_header, err));
 
     /* A turn would create Ringlet's tables on another server, and apply their rules. These two
      * statements lock the database even for partitioned tables alone (docs/decisions/0172). */
@@ -510,6 +582,9 @@ static int file_lock(sqlite3_file *handle, int lock)
     } else if (file->lock == SQLITE_LOCK_SHARED) {
         rc = take_turn(file, &err);
     }
+    if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE &&
+        file->overlay.sequence != get_sequence(file))
+        vtabi_file_drop_overlay(file);
     if (rc == BASE_OK && file->lock == SQLITE_LOCK_NONE && file->view != VTABI_VIEW_SEALED)
         rc = check_snapshot(handle, &err);
     if (rc == BASE_OK) {
@@ -538,6 +613,7 @@ static int file_unlock(sqlite3_file *handle, int lock)
     if (file->lock > SQLITE_LOCK_SHARED)
         pages_unlock(get_connection(file));
     file->defers_turn = false;
+    file->overlay.state = VTABI_OVERLAY_SHOWN;
     if (file->lock && lock == SQLITE_LOCK_NONE)
         vtabi_timing_end(file);
     if (lock < file->lock)
@@ -618,6 +694,8 @@ static int commit(sqlite3_file *handle, bool truncates)
         rc = pages_commit(get_connection(file), &err);
     pages_unlock(get_connection(file));
     file->has_committed = rc == BASE_OK;
+    if (file->has_committed && file->overlay.state == VTABI_OVERLAY_STORED)
+        vtabi_overlay_clear(&file->overlay);
     return report_write(file, rc, &err);
 }
 
@@ -633,8 +711,8 @@ static bool precedes_local_commit(struct vtabi_file *file)
                            vtabi_get_path(*file->db, schema) != NULL;
 
     uint8_t counter[4];
-    return has_local_write && pages_get_size(get_connection(file)) >= VTAB_HEADER_SIZE &&
-           pages_read(get_connection(file), VTAB_HEADER_COUNTER_AT, counter, 4, NULL) == BASE_OK &&
+    return has_local_write && get_size(file) >= VTAB_HEADER_SIZE &&
+           read_bytes(file, VTAB_HEADER_COUNTER_AT, counter, 4, NULL) == BASE_OK &&
            memcmp(counter, file->first_header + VTAB_HEADER_COUNTER_AT, 4) != 0;
 }
 
@@ -729,6 +807,7 @@ static int file_close(sqlite3_file *handle)
 {
     struct vtabi_file *file = get_file(handle);
     pages_client_close(file->client);
+    vtabi_overlay_clear(&file->overlay);
     if (file->name && file->name != file->path)
         vtabi_vfs_remove_link(file);
     sqlite3_free(file);
@@ -786,11 +865,6 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
 bool vtabi_file_has_checked_schema(const struct vtabi_file *file)
 {
     return file && file->lock && pages_is_vouched_for(get_connection(file));
-}
-
-bool vtabi_file_has_current_names(const struct vtabi_file *file)
-{
-    return !file->is_read_only && !file->may_have_stale_names;
 }
 
 bool vtabi_file_is_past(const struct vtabi_file *file)

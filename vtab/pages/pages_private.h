@@ -24,6 +24,18 @@ enum vtabi_view {
 };
 enum { VTABI_SEALED_SIZE = 2 * 65536 }; /* at least two pages of any size */
 
+/* Pages that hide those of a snapshot (overlay.c). It is zero while it has none. */
+struct vtabi_overlay {
+    struct vtabi_overlay_page *pages;
+    uint64_t size;     /* of the file with these pages, in bytes */
+    uint64_t sequence; /* of the snapshot */
+    enum {
+        VTABI_OVERLAY_SHOWN,
+        VTABI_OVERLAY_WRITTEN, /* it takes the writes of a transaction that has nothing to store */
+        VTABI_OVERLAY_STORED,  /* its pages are among the writes of the transaction */
+    } state;
+};
+
 struct vtabi_file {
     const char *path; /* SQLite's own string, which the parameters of the URI follow */
     const char *name; /* the same, or for a link its URL with the parameters of both */
@@ -61,9 +73,11 @@ struct vtabi_file {
     bool defers_turn; /* SQLite has the RESERVED lock, but no turn has been taken (file.c) */
     /* SQLite's cache has pages that the file lacks, or lacks some that it has. */
     bool has_stale_cache;
+    bool is_in_check; /* the reads come from the private connections of `check`, not from `db` */
     bool has_written; /* xWrite sets it, so that a commit can tell whether its check has written */
     bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */
     struct pages_scratch journal; /* the contents of the open journal */
+    struct vtabi_overlay overlay;
     struct vtabi_scan scan;
     struct base_err error; /* of the latest failure */
     unsigned error_count;
@@ -135,6 +149,19 @@ bool vtabi_names_is_checking(const struct vtabi_file *file);
 BASE_MUST int vtabi_names_begin_check(struct vtabi_file *file, struct base_err *err);
 /* Reads from a sealed file. Returns false if `offset` is beyond the header. */
 bool vtabi_names_read_sealed(uint64_t offset, void *out, size_t len);
+
+/* overlay.c */
+
+/* Adds or replaces a page, and extends the size to include it. Returns NOMEM on failure. */
+BASE_MUST int vtabi_overlay_write(struct vtabi_overlay *overlay, uint64_t offset,
+                                  struct base_slice data, struct base_err *err);
+/* Returns false unless one page of the overlay has all these bytes. */
+bool vtabi_overlay_read(const struct vtabi_overlay *overlay, uint64_t offset, void *out,
+                        size_t len);
+/* Writes the pages and the size to a connection that has the turn. Fails like pages_write(). */
+BASE_MUST int vtabi_overlay_store(const struct vtabi_overlay *overlay,
+                                  struct pages_connection *connection, struct base_err *err);
+void vtabi_overlay_clear(struct vtabi_overlay *overlay);
 
 /* pragmas.c */
 

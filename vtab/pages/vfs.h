@@ -65,13 +65,16 @@ void vtabi_profile_statements(sqlite3 *db);
 void vtabi_file_restrict(struct vtabi_file *file);
 
 /* Examines the file through `handle`, after it has taken a snapshot or before it commits. It must
- * not use the connection. An error fails that operation; EXISTS is a collision of names. */
+ * not use the connection. An error fails that operation; EXISTS is a collision of names. What it
+ * writes to a snapshot is the overlay, which only this file shows until a transaction stores it. */
 typedef int vtabi_check_fn(sqlite3 *db, sqlite3_file *handle, bool is_commit, struct base_err *err);
 /* Returns true if the keyspace has partitioned tables that SQLite has yet to load. It has the same
  * restriction. */
 typedef bool vtabi_new_names_fn(sqlite3 *db, sqlite3_file *handle);
 void vtabi_file_set_check(struct vtabi_file *file, vtabi_check_fn *check,
                           vtabi_new_names_fn *has_new_names);
+/* Discards the overlay, if any. Only the check of a snapshot may call it. */
+void vtabi_file_drop_overlay(struct vtabi_file *file);
 
 /* Returns true if the file's write transaction has changed a page, even if it has since rolled back
  * to a savepoint. `schema_cookie` is the current one. A CREATE VIRTUAL TABLE that has restored the
@@ -82,8 +85,6 @@ bool vtabi_file_is_past(const struct vtabi_file *file);
 /* Returns true if the file, which may be NULL, is in a transaction whose snapshot has shown the
  * node's schema to be current. */
 bool vtabi_file_has_checked_schema(const struct vtabi_file *file);
-/* Returns true if the file is writable, and a majority has confirmed the schema that SQLite has. */
-bool vtabi_file_has_current_names(const struct vtabi_file *file);
 /* Returns false if the file's URI has durability=unchecked. */
 bool vtabi_file_checks_durability(const struct vtabi_file *file);
 /* Calls pages_confirm_turn() for a file in a write transaction. */

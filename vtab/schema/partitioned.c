@@ -176,7 +176,7 @@ static int control_mirror(sqlite3_file *file, int op, void *arg)
 /* Collisions. */
 
 /* Appends the names in the main database `file` that partitioned tables have too. Sets
- * *lacks_notice if there are tables of both kinds, but no VTABI_NOTICE. If there are triggers, it
+ * *lacks_notice if there are partitioned tables, but no VTABI_NOTICE. If there are triggers, it
  * also updates the aliases, because a statement with only their tables does not lock the mirror.
  * Other databases get no alias this early, or SQLite would use it and not load the mirror. */
 static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file,
@@ -191,7 +191,7 @@ static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file
         if (p->host->has_triggers)
             rc = base_err_explain(err, vtabi_aliases_update(p->host), "add aliases");
     }
-    *lacks_notice = names.len > 0 && p->hash > 1; /* 1 stands for an empty keyspace of Cassandra */
+    *lacks_notice = p->hash > 1; /* 1 stands for an empty keyspace of Cassandra */
 
     for (size_t at = 0, size; rc == BASE_OK && at < names.len; at += size) {
         const char *name = (const char *)names.data + at;
@@ -203,17 +203,35 @@ static int list_collisions(const struct vtabi_partitioned *p, sqlite3_file *file
     return rc;
 }
 
-/* Adds VTABI_NOTICE to the pages that SQLite has written for a commit. The new counters make SQLite
- * load them at its next lock, so nothing is done while another statement would keep this one. */
+/* Adds VTABI_NOTICE to the pages that SQLite has written for a commit, unless they have no object.
+ * The new counters make SQLite load them at its next lock, so nothing is done while another
+ * statement would keep this one. */
 static int add_notice(const struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
 {
-    if (vtabi_running_statement_count(p->host->db) > 1)
+    BASE_AUTO_BUF(names, VTABI_BUF_MAX);
+    BASE_TRY(vtabi_peek_names(file, "1 LIMIT 1", &names, err));
+    if (!names.len || vtabi_running_statement_count(p->host->db) > 1)
         return BASE_OK;
 
     char *sql =
         sqlite3_mprintf("PRAGMA writable_schema = 1; BEGIN; " VTABI_INSERT_NOTICE
                         "; PRAGMA schema_version = %d; COMMIT",
                         VTABI_NOTICE_SQL, (int)(read_field(file, VTAB_HEADER_COOKIE_AT) + 1));
+    const int rc = sql ? vtabi_edit_file(file, sql, err) : base_err_no_memory(err, NULL);
+    sqlite3_free(sql);
+    return rc;
+}
+
+/* Adds VTABI_NOTICE to the overlay of a snapshot. Its schema cookie is far from the snapshot's, so
+ * that SQLite cannot mistake the next change of the schema for the overlay. */
+static int show_notice(sqlite3_file *file, struct base_err *err)
+{
+    enum { COOKIE_DISTANCE = 1000000 };
+    char *sql = sqlite3_mprintf(
+        "BEGIN; CREATE VIEW " VTABI_NOTICE " AS SELECT 1; PRAGMA writable_schema = 1; UPDATE "
+        "sqlite_schema SET sql = %Q WHERE name = '" VTABI_NOTICE "' AND type = 'view'; "
+        "PRAGMA schema_version = %d; COMMIT",
+        VTABI_NOTICE_SQL, (int)(read_field(file, VTAB_HEADER_COOKIE_AT) + COOKIE_DISTANCE));
     const int rc = sql ? vtabi_edit_file(file, sql, err) : base_err_no_memory(err, NULL);
     sqlite3_free(sql);
     return rc;
@@ -232,6 +250,30 @@ static int check_commit(struct vtabi_partitioned *p, sqlite3_file *file, struct 
     return rc == BASE_OK && p->lacks_notice ? add_notice(p, file, err) : rc;
 }
 
+/* Updates p->collisions for a new snapshot, and shows the notice if that lacks it. */
+static int verify_snapshot(struct vtabi_partitioned *p, sqlite3_file *file, struct base_err *err)
+{
+    struct vtabi_file *main_file = vtabi_file_find(p->host->db, "main");
+    if (p->hash <= 1)
+        vtabi_file_drop_overlay(main_file);
+
+    const uint32_t cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
+    if (cookie == p->verified_cookie && p->hash == p->verified_hash && !p->lacks_notice)
+        return BASE_OK;
+
+    base_buf_reset(&p->collisions);
+    BASE_TRY(list_collisions(p, file, &p->collisions, &p->lacks_notice, err));
+    if (p->lacks_notice && show_notice(file, err) != BASE_OK) {
+        vtabi_file_drop_overlay(main_file);
+        return base_err_no_memory(err, NULL);
+    }
+
+    p->verified_cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
+    p->lacks_notice &= p->verified_cookie == cookie; /* a page was unreadable, so try again */
+    p->verified_hash = p->hash;
+    return BASE_OK;
+}
+
 /* Implements vtabi_check_fn. CQL can give a partitioned table the name of an ordinary one, which
  * SQLite would then prefer. A VFS is called only for the first statement of a transaction, so
  * explicit transactions are refused too. */
@@ -243,9 +285,9 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
         return BASE_OK;
 
     struct vtabi_partitioned *p = host->partitioned;
-    const uint32_t cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
     p->encoding = read_field(file, VTAB_HEADER_ENCODING_AT);
-    if (is_commit && cookie == p->verified_cookie && !p->lacks_notice)
+    if (is_commit && read_field(file, VTAB_HEADER_COOKIE_AT) == p->verified_cookie &&
+        !p->lacks_notice)
         return BASE_OK;
 
     follow_keyspace(p, is_commit);
@@ -258,12 +300,7 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     else if (vtabi_aliases_are_outdated(host) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE)
         vtabi_host_reset_schema(p->host);
 
-    if (cookie != p->verified_cookie || p->hash != p->verified_hash) {
-        base_buf_reset(&p->collisions);
-        BASE_TRY(list_collisions(p, file, &p->collisions, &p->lacks_notice, err));
-        p->verified_cookie = cookie;
-        p->verified_hash = p->hash;
-    }
+    BASE_TRY(verify_snapshot(p, file, err));
 
     const char *names = (const char *)p->collisions.data;
     for (size_t at = 0; at < p->collisions.len; at += strlen(names + at) + 1)
@@ -329,6 +366,10 @@ static int check_unused_in_main(sqlite3 *db, const char *name, struct base_err *
 int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
                                  struct base_err *err)
 {
+    if (table->is_mirrored && node_is_cql_only(table->host->default_link->node) &&
+        !model_short_name_valid(base_slice_str(name)))
+        return base_err_set(err, BASE_E_INVALID, "table %s: " VTABI_NAME_REFUSAL, name);
+
     const int rc = table->is_mirrored ? check_unused_in_main(table->host->db, name, err) : BASE_OK;
     if (rc == BASE_OK || sqlite3_extended_errcode(table->host->db) != VTABI_IOERR_UNAVAILABLE)
         return rc;
@@ -376,18 +417,6 @@ int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
 
     /* SQLite 3.38 has already loaded the empty schema. */
     (void)!check_unused(db, VTABI_PARTITIONED, "", NULL);
-
-    /* CQL may have created the first partitioned table since the latest commit. This write adds the
-     * notice. It waits for no other writer, whose own commit would add it. */
-    if (p->lacks_notice && vtabi_file_has_current_names(vtabi_file_find(db, "main"))) {
-        const int timeout_ms = vtabi_get_busy_timeout_ms(db);
-        sqlite3_busy_timeout(db, 0);
-        (void)!vtabi_exec(db, NULL,
-                          "BEGIN; CREATE VIEW main." VTABI_NOTICE
-                          " AS SELECT 1; DROP VIEW main." VTABI_NOTICE "; COMMIT");
-        (void)!vtabi_exec(db, NULL, sqlite3_get_autocommit(db) ? "" : "ROLLBACK");
-        sqlite3_busy_timeout(db, timeout_ms);
-    }
     return BASE_OK;
 }
 

@@ -20,6 +20,10 @@
     "INSERT INTO main.sqlite_schema SELECT 'view', n, n, 0, %Q FROM (SELECT '" VTABI_NOTICE        \
     "' AS n) WHERE (SELECT max(lower(name) = n) FROM main.sqlite_schema) = 0"
 
+/* A server that gets only CQL cannot record the SQL name of a table beside its CQL name. */
+#define VTABI_NAME_REFUSAL                                                                         \
+    "plain CQL cannot store this name; choose one of at most 48 letters, digits and underscores"
+
 /* Attaches the mirror of host->keyspace, and from then on refuses collisions of names. It reads the
  * schema of the main database, and fails if that is unavailable. */
 BASE_MUST int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err);
@@ -40,7 +44,8 @@ void vtabi_partitioned_note_drop(const struct vtabi_table *table);
 /* Returns the database whose table ringlet_enlist a link should write. It may run SQL, and
  * attach that database. The caller has set host->enlisting_link. */
 const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host);
-/* Returns EXISTS if `table` is in the mirror, and an ordinary table or a view is called `name`. */
+/* Returns EXISTS if `table` is in the mirror, and an ordinary table or a view is called `name`.
+ * Returns INVALID if the server cannot store that name. */
 BASE_MUST int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
                                            struct base_err *err);
 /* Makes the connection declare the new table with these arguments as long as the cluster stores no

@@ -48,6 +48,10 @@ BASE_MUST int vtabi_registry_forget(sqlite3 *db, const char *schema, const char 
 BASE_MUST int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
                                    struct base_slice node_spec, struct base_err *err);
 
+/* Adds the record by which every copy of the file says that it lacks partitioned rows. It has the
+ * form of a dropped table's record, with an ID that no table has, and is never removed. */
+BASE_MUST int vtabi_registry_put_notice(sqlite3 *db, const char *schema, struct base_err *err);
+
 /* A DROP that leaves the CQL table `name` of the store `node_spec` is recorded, so that a CREATE
  * can refuse to bring its rows back. Such a record has an ID that no table has. Only the newest
  * record is certain to be kept when there are more than a thousand. */

@@ -103,7 +103,7 @@ class Default(unittest.TestCase):
         self.db = self.connect()
         self.assertEqual(self.rows("SELECT name, price FROM b WHERE id = 1"), [("Āé😀", "10")])
         self.rows("DROP TABLE b")
-        self.assertEqual(self.rows("SELECT name FROM sqlite_schema"), [("t",)])
+        self.assertEqual(self.rows("SELECT name FROM sqlite_schema"), [("t",), ("ringlet_owned_tables",)])
 
     def test_import_twice(self):
         for _ in range(2):
