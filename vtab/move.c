@@ -11,6 +11,7 @@
 #include "node/query/keyspace.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/partitioned.h"
+#include "vtab/sqlite/peek.h"
 
 /* The plan's schema is not shared, so its parts may be changed. */
 #define EDIT(type, pointer) ((struct type *)(uintptr_t)(pointer))
@@ -166,6 +167,9 @@ static int plan_definition(struct vtab_move_plan *plan, struct vtabi_table *tabl
     note(&plan->obstacles,
          !base_slice_equal(moved->name, name) && !node_may_be_named_after(moved->name, table->name),
          name, "its CQL table has another name; rename it to that, or define it in temp");
+    note(&plan->obstacles,
+         node_is_cql_only(node_session_node(plan->to)) && !model_short_name_valid(name), name,
+         VTABI_NAME_REFUSAL);
     note(&plan->losses,
          !model_table_get_sql_definition(moved).len && (options.len || !table->attached), name,
          "the options and constraints of its SQL definition are lost");
@@ -243,6 +247,32 @@ int vtab_plan_move(sqlite3 *source, sqlite3 *target, bool has_store, bool is_res
     if (base_buf_end(&plan->obstacles) || base_buf_end(&plan->losses))
         rc = base_err_no_memory(err, NULL);
     return vtabi_finalize(source, row, rc, err);
+}
+
+bool vtab_has_only_definitions(sqlite3 *source)
+{
+    struct vtabi_host *host = vtabi_host_find(source);
+    sqlite3_stmt *row = NULL;
+    if (vtabi_exec(source, NULL, "PRAGMA main.table_list") == BASE_OK) /* connects the tables */
+        (void)!vtabi_prepare(
+            source, &row, NULL,
+            "SELECT iif(type = 'table', name, NULL), iif(name GLOB '*_columns', substr(name, 1, "
+            "length(name) - 8), NULL) FROM "
+            "main.sqlite_schema WHERE name NOT GLOB 'sqlite_*' AND name <> 'ringlet_owned_tables'");
+
+    /* An object is either a definition, or the shadow table of one in the attach form. */
+    bool is_definition = true;
+    while (is_definition && sqlite3_step(row) == SQLITE_ROW) {
+        const char *name = (const char *)sqlite3_column_text(row, 0),
+                   *stem = (const char *)sqlite3_column_text(row, 1);
+        const struct vtabi_table *owner = stem ? vtabi_table_find(host, "main", stem) : NULL;
+        is_definition =
+            name && (vtabi_table_find(host, "main", name) || (owner && owner->attached));
+    }
+
+    return row && sqlite3_finalize(row) == SQLITE_OK && is_definition &&
+           vtabi_pragma_contains(source, "main", "user_version", 0, "0") &&
+           vtabi_pragma_contains(source, "main", "application_id", 0, "0");
 }
 
 int vtab_remove_definitions(sqlite3 *copy, struct base_err *err)

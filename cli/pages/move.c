@@ -4,7 +4,7 @@
  *  1. FILE is the complete database, or else a link. It keeps its inode, so that the connections
  *     that have it open fail from then on.
  *  2. The target gets data only while FILE is an unfinished link, and this process has the turn of
- *     an empty database. The pages come last, in one commit.
+ *     an empty database. The pages come last, in one commit. A move that omits_pages() has neither.
  *  3. close() would drop SQLite's locks, so `fd` stays open, and pages are read through SQLite. */
 #include <errno.h>
 #include <fcntl.h>
@@ -53,6 +53,7 @@ struct move {
     struct pages_connection *db; /* that of `target` */
     int waits;                   /* the calls of wait_for_turn() */
     struct vtab_move_plan plan;
+    bool is_plain_cql;   /* the target gets only CQL */
     bool has_other_rows; /* a table of the target has rows that the store lacks */
     bool was_open;       /* another process had FILE open for writing when the command began */
     struct base_err err;
@@ -152,6 +153,15 @@ static int write_link(struct move *m, bool is_moving)
 
 /* Pages. */
 
+static bool has_row(sqlite3 *db, const char *query)
+{
+    sqlite3_stmt *row = NULL;
+    sqlite3_prepare_v2(db, query, -1, &row, NULL);
+    const bool is_found = sqlite3_step(row) == SQLITE_ROW;
+    sqlite3_finalize(row);
+    return is_found;
+}
+
 /* Replaces the connection to the target, and takes a snapshot. Emptying the process's cache makes
  * every page come from the cluster. */
 static int connect_to_target(struct move *m)
@@ -164,6 +174,7 @@ static int connect_to_target(struct move *m)
 
     BASE_TRY(cli_open_database(m->options, m->to.link.url, NULL, &m->target, &m->err));
     sqlite3_file_control(m->target, "main", VTAB_FCNTL_GET_CONNECTION, &m->db);
+    m->is_plain_cql = has_row(m->target, "SELECT 1 WHERE ringlet_plain_cql()");
     return pages_begin(m->db, &m->err);
 }
 
@@ -345,6 +356,27 @@ static int check_source(struct move *m)
     return code == SQLITE_ERROR ? BASE_OK : check_code(m, code);
 }
 
+/* Returns true if the source has no pages that are worth the rules and the tables that they need on
+ * Apache Cassandra (docs/decisions/0172). */
+static bool omits_pages(const struct move *m)
+{
+    return m->is_plain_cql && vtab_has_only_definitions(m->source);
+}
+
+/* Takes the turn of the empty target, unless it is held or needless. This tests the rights and the
+ * durability, and fails if there has been a commit since the snapshot. */
+static int lock_target(struct move *m)
+{
+    if (pages_get_size(m->db) != 0 || pages_is_locked(m->db) || omits_pages(m))
+        return BASE_OK;
+
+    const int rc = pages_lock(m->db, wait_for_turn, m, &m->err);
+    if (rc == BASE_E_CONFLICT || rc == BASE_E_BUSY)
+        return refuse(m, MAIN,
+                      "another client is writing to the target; choose an unused keyspace");
+    return rc;
+}
+
 /* Saves the database in DRAFT, and makes FILE an unfinished link. */
 static int freeze(struct move *m)
 {
@@ -379,6 +411,7 @@ static int upload(struct move *m, bool is_resumed)
 {
     BASE_TRY(make_plan(m, KEPT, KEPT_STORE, is_resumed));
     BASE_TRY(lock_source(m));
+    BASE_TRY(lock_target(m));
     if (m->plan.has_definitions) {
         BASE_TRY(copy_source(m, IMAGE));
         BASE_TRY(open_file(m, IMAGE, &m->image));
@@ -398,6 +431,8 @@ static int upload(struct move *m, bool is_resumed)
                       "has written them, drop them there");
 
     node_pause_point("move-commit");
+    if (!is_committed && !pages_is_locked(m->db) && omits_pages(m))
+        return BASE_OK;
     if (!is_committed) {
         BASE_TRY(transfer(m, STAGE, pages, -1));
         fputs("Uploading the ordinary tables\n", stderr);
@@ -431,15 +466,12 @@ static int begin(struct move *m, bool is_resumed)
     BASE_TRY(connect_to_target(m));
     if (pages_get_size(m->db) != 0)
         return is_resumed ? BASE_OK : refuse_target(m);
-    if (!is_resumed)
-        BASE_TRY(check_source(m));
 
-    /* This tests the rights and the durability, and fails if there has been a commit since. */
-    const int rc = pages_lock(m->db, wait_for_turn, m, &m->err);
-    if (rc == BASE_E_CONFLICT || rc == BASE_E_BUSY)
-        return refuse(m, MAIN,
-                      "another client is writing to the target; choose an unused keyspace");
-    BASE_TRY(rc);
+    /* A resumed move takes the turn when it has opened KEPT. */
+    if (!is_resumed) {
+        BASE_TRY(check_source(m));
+        BASE_TRY(lock_target(m));
+    }
 
     BASE_TRY(cli_pages_allow(m->options, &m->to, false, m->is_system, &m->err));
     return is_resumed ? BASE_OK : freeze(m);
@@ -451,9 +483,14 @@ static int check_finished(struct move *m)
     struct stat kept;
     fputs("The file is a link already, so nothing is moved.\n", stderr);
     BASE_TRY(connect_to_target(m));
-    if (pages_get_size(m->db) == 0 && stat(m->paths[KEPT], &kept) == 0 && kept.st_size > 0)
-        return refuse(m, KEPT, "the target has no database, so keep this file, and move it again");
-    return BASE_OK;
+    if (pages_get_size(m->db) != 0 || stat(m->paths[KEPT], &kept) != 0 || kept.st_size == 0)
+        return BASE_OK;
+
+    /* A move that has omitted the pages has left only partitioned tables. */
+    BASE_TRY(open_file(m, KEPT, &m->source));
+    if (omits_pages(m) && has_row(m->target, "SELECT 1 FROM partitioned.sqlite_schema"))
+        return BASE_OK;
+    return refuse(m, KEPT, "the target has no database, so keep this file, and move it again");
 }
 
 static int run(struct move *m, const char *file, const char *url)
