@@ -30,7 +30,7 @@ BASE_MUST int vtab_plan_move(struct sqlite3 *source, struct sqlite3 *target, boo
                              bool is_resumed, struct vtab_move_plan *plan, struct base_err *err);
 
 /* Returns true if the file `source`, which has the extension loaded, holds nothing but definitions
- * of partitioned tables, and has no user_version or application_id. Returns false after an error. */
+ * of partitioned tables, and has no user_version or application_id. An error yields false. */
 bool vtab_has_only_definitions(struct sqlite3 *source);
 
 /* Removes the definitions, their shadow tables and their registry from a scratch copy of the
