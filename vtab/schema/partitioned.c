@@ -286,8 +286,8 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
 
     struct vtabi_partitioned *p = host->partitioned;
     p->encoding = read_field(file, VTAB_HEADER_ENCODING_AT);
-    if (is_commit && read_field(file, VTAB_HEADER_COOKIE_AT) == p->verified_cookie &&
-        !p->lacks_notice)
+    const bool has_same_cookie = read_field(file, VTAB_HEADER_COOKIE_AT) == p->verified_cookie;
+    if (is_commit && has_same_cookie && !p->lacks_notice)
         return BASE_OK;
 
     follow_keyspace(p, is_commit);
@@ -299,7 +299,7 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
     if (vtabi_aliases_are_outdated(host) && vtabi_is_loading_schema(db))
         vtabi_aliases_reconnect(p->host);
     else if (vtabi_aliases_are_outdated(host) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE &&
-             (cookie == p->verified_cookie || vtabi_running_statement_count(db)))
+             (has_same_cookie || vtabi_running_statement_count(db)))
         vtabi_host_reset_schema(p->host);
 
     BASE_TRY(verify_snapshot(p, file, err));
