@@ -320,8 +320,11 @@ static bool waits_for_lease(const struct repl *repl, const struct repli_instance
     if (!request->deep)
         return request->waits || has_inconclusive_rows(i) || is_first_distant(i, request);
 
-    /* Neither a recovery round nor a resolver overtakes a distant proposer whose ACCEPT is due. */
-    if (i->distant_lease_ns && i->lease_ns > REPLI_PAXOS_LEASE_NS && i->accepted < i->promised &&
+    /* Neither a recovery round nor a resolver overtakes a distant proposer whose ACCEPT is due.
+     * After its lease they must not wait, because the PREPAREs ahead of them wait for their
+     * work. */
+    if (i->distant_lease_ns && i->lease_until_ns > repli_now(repl) &&
+        i->lease_ns > REPLI_PAXOS_LEASE_NS && i->accepted < i->promised &&
         i->lease_priority == REPLI_PRIORITY_ORDINARY && !request->is_own_transaction &&
         request->previous_ballot != i->promised)
         return true;
