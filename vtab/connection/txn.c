@@ -32,6 +32,7 @@
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
 #include "vtab/connection/mixed.h"
+#include "vtab/schema/aliases.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
@@ -916,8 +917,12 @@ static int enlist_sync(sqlite3_vtab *vtab)
 
 static int enlist_commit(sqlite3_vtab *vtab)
 {
-    ((struct enlist_table *)vtab)->has_begun = false;
-    return call_participants(vtab, vtabi_txn_commit, NULL, 0);
+    struct enlist_table *table = (struct enlist_table *)vtab;
+    table->has_begun = false;
+    const int rc = call_participants(vtab, vtabi_txn_commit, NULL, 0);
+
+    vtabi_aliases_finish_drops(table->host);
+    return rc;
 }
 
 static int enlist_rollback(sqlite3_vtab *vtab)

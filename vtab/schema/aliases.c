@@ -73,6 +73,15 @@ void vtabi_aliases_note_drop(struct vtabi_host *host, const char *name)
         renew_alias(alias, true);
 }
 
+void vtabi_aliases_finish_drops(struct vtabi_host *host)
+{
+    const struct vtabi_alias *alias = host->has_connected_alias ? host->aliases : NULL;
+    while (alias && !alias->is_dropped)
+        alias = alias->next;
+    if (alias)
+        (void)vtabi_host_reset_schema(host);
+}
+
 static bool is_listed(const struct base_buf *list, const char *name)
 {
     for (size_t at = 0; at < list->len; at += strlen((const char *)list->data + at) + 1)

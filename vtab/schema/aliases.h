@@ -16,6 +16,9 @@
 BASE_MUST int vtabi_aliases_update(struct vtabi_host *host);
 /* Disconnects the alias of a table that the connection is dropping. */
 void vtabi_aliases_note_drop(struct vtabi_host *host, const char *name);
+/* Makes the views forget the columns of the tables that the committing transaction has dropped. A
+ * view with the wrong number of columns would fail before it took the lock that resets it. */
+void vtabi_aliases_finish_drops(struct vtabi_host *host);
 /* Returns true if an alias was connected before the latest change of the keyspace's tables.
  * That includes an alias that has been removed since, because a view still has its columns. */
 bool vtabi_aliases_are_outdated(const struct vtabi_host *host);

@@ -304,6 +304,11 @@ size_t client_rows(const struct client *c)
     return c->result.row_count;
 }
 
+bool client_was_shed(const struct client *c)
+{
+    return c->message.opcode == CQL_OPCODE_ERROR && c->error.code == CQL_ERROR_OVERLOADED;
+}
+
 int32_t client_int(const struct client *c, size_t column)
 {
     struct base_reader rows = base_reader(c->result.rows);

@@ -60,6 +60,9 @@ void client_prepare(struct client *c, const char *text);
 /* Accepts any response. */
 void client_execute(struct client *c, const struct cql_execute *execute);
 size_t client_rows(const struct client *c);
+/* Returns whether the response is Overloaded, as it may be for a request that has waited a
+ * second. */
+bool client_was_shed(const struct client *c);
 /* Returns the value of an int column in the first row. */
 int32_t client_int(const struct client *c, size_t column);
 

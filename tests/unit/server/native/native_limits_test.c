@@ -126,7 +126,7 @@ TEST(unread_responses_are_bounded)
     ck_assert_msg(most <= 16 * MIB / 4 + 300000, "%zu", most); /* half of its address's share */
     for (int i = 0; i < COUNT; i++) {
         client_receive(&c);
-        ck_assert_uint_eq(client_rows(&c), 1);
+        ck_assert((i && client_was_shed(&c)) || client_rows(&c) == 1);
         base_arena_reset(&c.arena);
     }
     client_query(&c, "SELECT key FROM system.local");

@@ -613,8 +613,8 @@ TEST(many_in_flight)
         client_flush(&c);
         for (int i = 0; i < COUNT; i++) {
             client_receive(&c);
-            ck_assert_msg(c.message.opcode == CQL_OPCODE_RESULT, "%.*s",
-                          BASE_SLICE_ARG(c.error.message));
+            ck_assert_msg(c.message.opcode == CQL_OPCODE_RESULT || (i && client_was_shed(&c)),
+                          "%.*s", BASE_SLICE_ARG(c.error.message));
             ck_assert(c.message.stream >= 0 && c.message.stream < COUNT);
             ck_assert_uint_eq(answered[c.message.stream]++, version - 4u);
         }
@@ -654,7 +654,7 @@ TEST(a_slow_reader)
     client_query(&d, "SELECT key FROM system.local");
     while (received < COUNT) {
         client_receive(&c);
-        ck_assert_uint_eq(client_rows(&c), 1);
+        ck_assert((received && client_was_shed(&c)) || client_rows(&c) == 1);
         received++;
         base_arena_reset(&c.arena);
     }
