@@ -18,8 +18,10 @@
 #include "ring/members.h"
 
 enum {
-    SHARE_DIVISOR = 16, /* a gap is proposed if it has caused this fraction of a page's work */
-    TRAILER_LEN = 8,    /* the length of the omissions, and the number of dropped items */
+    /* A gap is proposed if it has caused this fraction of a page's work. A replica remembers no
+     * more than so many ranges of a partition. */
+    SHARE_DIVISOR = 32,
+    TRAILER_LEN = 8, /* the length of the omissions, and the number of dropped items */
 };
 
 /* The coordinator. */
