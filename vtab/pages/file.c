@@ -567,6 +567,18 @@ static void claim_access(struct vtabi_file *file, bool writes)
     file->claimed_minutes[writes] = minute;
 }
 
+/* SQLite keeps two facts about an empty file beyond its lock. It has cached a page of zeros under
+ * the counters of an earlier state, which new pages may have too. It also takes its next
+ * transaction for the database's first, so that a ROLLBACK TO would erase the new pages (see
+ * file_lock()). */
+static void note_emptiness(struct vtabi_file *file)
+{
+    const bool is_empty = get_size(file) == 0;
+    file->has_first_pages = file->was_shown_empty && !is_empty;
+    file->has_stale_cache |= file->has_first_pages;
+    file->was_shown_empty = is_empty;
+}
+
 static int file_lock(sqlite3_file *handle, int lock)
 {
     struct vtabi_file *file = get_file(handle);
@@ -575,6 +587,12 @@ static int file_lock(sqlite3_file *handle, int lock)
     base_err_clear(&err);
     if (lock <= file->lock)
         return SQLITE_OK;
+
+    /* This code makes SQLite begin the statement and its transaction again. */
+    if (file->lock == SQLITE_LOCK_SHARED && file->has_first_pages) {
+        file->has_first_pages = false;
+        return SQLITE_SCHEMA;
+    }
 
     if (file->lock == SQLITE_LOCK_NONE) {
         rc = take_snapshot(file, &err);
@@ -592,6 +610,8 @@ static int file_lock(sqlite3_file *handle, int lock)
         if (file->is_retry) /* the earlier BUSY must not explain a later error */
             vtabi_note_code(SQLITE_OK);
         file->lock = lock;
+        if (lock == SQLITE_LOCK_SHARED)
+            note_emptiness(file);
         claim_access(file, lock > SQLITE_LOCK_SHARED);
         return SQLITE_OK;
     }
@@ -695,6 +715,7 @@ static int commit(sqlite3_file *handle, bool truncates)
         rc = pages_commit(get_connection(file), &err);
     pages_unlock(get_connection(file));
     file->has_committed = rc == BASE_OK;
+    file->was_shown_empty &= !file->has_committed;
     if (file->has_committed && file->overlay.state == VTABI_OVERLAY_STORED)
         vtabi_overlay_clear(&file->overlay);
     return report_write(file, rc, &err);
