@@ -122,6 +122,9 @@ struct repli_call {
      * set if the transport reported that no reply will come. */
     bool pending, unanswered;
 };
+/* Returns the nanoseconds that load currently adds to a call: the lower quartile of the peers'
+ * latencies, less the round trip to the most distant member. */
+uint64_t repli_get_load_delay_ns(const struct repl *repl);
 /* Returns how long to wait before a fallback sends more requests: `delay_ns`, or up to `limit_ns`
  * while most peers respond slowly. A fallback helps against one slow peer, but adds to a load. */
 uint64_t repli_stretch_for_load(const struct repl *repl, uint64_t delay_ns, uint64_t limit_ns);

@@ -27,10 +27,12 @@
 #define SLICE_NS UINT64_C(2000000)
 #define TICK_NS UINT64_C(25000000)
 #define TARGET_NS UINT64_C(125000000)
+#define NODE_TARGET_NS (2 * TARGET_NS)       /* of repli_get_load_delay_ns() */
 #define WAIT_NS UINT64_C(1000000000)         /* the least for which a burst may wait */
 #define SHEDDING_WAIT_NS UINT64_C(100000000) /* after a refusal, until the queue is empty */
 #define PROBE_NS UINT64_C(100000000)         /* see may_start() */
 #define REPORT_NS UINT64_C(30000000000)
+#define HASH_FACTOR UINT64_C(0x9e3779b97f4a7c15)
 enum { LIMIT_MIN = 4, LIMIT_INITIAL = 16, LIMIT_SMALL = 64, IDLE_MAX = 256, LEVELS = 4 };
 enum { REQUEST_BYTES = 8192 }; /* the memory of a small request, including that of its client */
 
@@ -71,6 +73,10 @@ struct repli_overload {
     struct queue_list idle; /* the least recently used comes first */
     size_t idle_count, running;
     size_t scan_class_count; /* the classes of scans that are not idle */
+    double limit;            /* of all classes together; see has_capacity() */
+    uint64_t started_ns;     /* when the latest request started */
+    /* The running requests by the hash of their client, and the number of hashes that have any. */
+    uint32_t client_running[UINT8_MAX + 1], client_count;
     uint64_t slice_used_ns, next_tick_ns;
     struct repli_timer timer;
     struct repl_shed shed[REPL_SHED_MAX];
@@ -262,12 +268,32 @@ static bool may_start(const struct repl *repl, const struct repli_request_class 
     return running < (has_memory ? class->limit : LIMIT_MIN);
 }
 
+static uint64_t hash_client(uint64_t client)
+{
+    return (client + 1) * HASH_FACTOR;
+}
+
 /* Sets permit->senders for a ticket. */
 static void hash_senders(const struct repl_ticket *ticket, struct repl_permit *permit)
 {
-    const uint64_t factor = UINT64_C(0x9e3779b97f4a7c15), client = (ticket->client + 1) * factor;
+    const uint64_t client = hash_client(ticket->client);
     permit->senders[0] = (uint8_t)(client >> 56);
-    permit->senders[1] = (uint8_t)((client + ticket->connection) * factor >> 56);
+    permit->senders[1] = (uint8_t)((client + ticket->connection) * HASH_FACTOR >> 56);
+}
+
+/* Returns whether the node's limit allows a client another request. Without it, the smallest limits of a
+ * hundred classes would add up to a collapse. It applies only while calls to peers are delayed. A
+ * client with less than an equal share may exceed it, and so may a probe, in case the running
+ * requests are stuck. */
+static bool has_capacity(const struct repl *repl, uint64_t client, uint64_t now_ns)
+{
+    const struct repli_overload *o = repl->overload;
+    if ((double)o->running < o->limit || now_ns > o->started_ns + PROBE_NS ||
+        repli_get_load_delay_ns(repl) < NODE_TARGET_NS / 16)
+        return true;
+
+    return (double)o->running < 2 * o->limit &&
+           (double)o->client_running[hash_client(client) >> 56] * o->client_count < o->limit;
 }
 
 static void start(struct repl *repl, struct repli_request_class *class, struct repl_ticket *ticket,
@@ -277,12 +303,13 @@ static void start(struct repl *repl, struct repli_request_class *class, struct r
 
     o->running++;
     class->running++;
-    class->started_ns = now_ns;
+    o->started_ns = class->started_ns = now_ns;
     class->started_sum_ns += now_ns;
     ticket->permit = (struct repl_permit){.class = class, .started_ns = now_ns};
     hash_senders(ticket, &ticket->permit);
     for (size_t i = 0; i < BASE_COUNT(ticket->permit.senders); i++)
         class->senders[i][ticket->permit.senders[i]].running++;
+    o->client_count += o->client_running[ticket->permit.senders[0]]++ == 0;
     ticket->ops->start(ticket);
 
     o->slice_used_ns += read_clock(repl) - now_ns;
@@ -320,6 +347,24 @@ static void start_bystander(struct repl *repl)
     }
 }
 
+/* Returns the next ticket of the first client of a class for which the node has capacity, or NULL.
+ * Only that client loses its place. */
+static struct repl_ticket *take_turn(struct repl *repl, struct repli_ticket_queue *class,
+                                     uint64_t now_ns)
+{
+    struct repli_ticket_queue *client;
+
+    TAILQ_FOREACH (client, &class->children, link) {
+        if (!has_capacity(repl, client->key, now_ns))
+            continue;
+
+        TAILQ_REMOVE(&class->children, client, link);
+        TAILQ_INSERT_TAIL(&class->children, client, link);
+        return TAILQ_FIRST(&rotate(rotate(client))->tickets);
+    }
+    return NULL;
+}
+
 /* Starts one request of each class in turn, until the slice is used or no class may start one. */
 static void start_waiting(struct repl *repl)
 {
@@ -329,12 +374,13 @@ static void start_waiting(struct repl *repl)
     while (o->slice_used_ns < SLICE_NS && TAILQ_FIRST(&o->root.children) != first_blocked) {
         struct repli_ticket_queue *queue = rotate(&o->root);
         const uint64_t now_ns = read_clock(repl);
-        if (!may_start(repl, class_of(queue), now_ns)) {
+        struct repl_ticket *ticket =
+            may_start(repl, class_of(queue), now_ns) ? take_turn(repl, queue, now_ns) : NULL;
+        if (!ticket) {
             first_blocked = first_blocked ? first_blocked : queue;
             continue;
         }
 
-        struct repl_ticket *ticket = TAILQ_FIRST(&rotate(rotate(rotate(queue)))->tickets);
         first_blocked = NULL;
         start(repl, dequeue(o, ticket), ticket, now_ns);
     }
@@ -348,10 +394,11 @@ bool repl_ticket_try_start(struct repl *repl, struct repl_ticket *ticket)
     if (!class || !is_empty(&class->queue)) /* invariant 1 */
         return false;
 
-    /* A class without requests may always start one, so a failure leaves no class idle. */
     const uint64_t now_ns = read_clock(repl);
-    if (!may_start(repl, class, now_ns))
+    if (!may_start(repl, class, now_ns) || !has_capacity(repl, ticket->client, now_ns)) {
+        release_class(o, class);
         return false;
+    }
 
     start(repl, class, ticket, now_ns);
     return true;
@@ -433,6 +480,21 @@ static bool adjust_limit(const struct repl *repl, struct repli_request_class *cl
     return (double)latency_ns > target_ns;
 }
 
+/* Changes the node's limit in the same way, but by the delay of calls to peers. A request that
+ * waits for a dead replica or a stuck partition does not raise that delay. */
+static void adjust_node_limit(struct repl *repl)
+{
+    struct repli_overload *o = repl->overload;
+    const double target_ns = (double)(repl->config.lease_scale * NODE_TARGET_NS),
+                 step = fmin(target_ns / (double)(repli_get_load_delay_ns(repl) + 1) - 1, 1),
+                 tested = 2 * (double)o->running;
+
+    if (step < 0)
+        o->limit = fmax(fmin(o->limit, tested) + step, LIMIT_INITIAL);
+    else if (o->limit < tested)
+        o->limit += step;
+}
+
 void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has_run)
 {
     struct repli_request_class *class = permit->class;
@@ -443,14 +505,17 @@ void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has
     BASE_ASSERT(class->running > 0 && o->running > 0);
     const uint64_t now_ns = read_clock(repl);
     const bool is_slow = has_run && adjust_limit(repl, class, now_ns - permit->started_ns, now_ns);
-    if (has_run)
+    if (has_run) {
         class->average_share += (permit->share - class->average_share) / 8;
+        adjust_node_limit(repl);
+    }
     for (size_t i = 0; i < BASE_COUNT(permit->senders); i++) {
         class->senders[i][permit->senders[i]].running--;
         class->senders[i][permit->senders[i]].was_slow = is_slow;
     }
 
     permit->class = NULL;
+    o->client_count -= --o->client_running[permit->senders[0]] == 0;
     o->running--;
     class->running--;
     class->started_sum_ns -= permit->started_ns;
@@ -595,6 +660,7 @@ static int overload_open(struct repl *repl, struct base_err *err)
 
     TAILQ_INIT(&o->root.children);
     TAILQ_INIT(&o->idle);
+    o->limit = LIMIT_SMALL;
     o->timer.fired = on_timer;
     return BASE_OK;
 }

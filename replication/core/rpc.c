@@ -103,11 +103,15 @@ static void observe_latency(struct repl *repl, const struct repli_call *call)
         *usual_ns -= *usual_ns / 22;
 }
 
-uint64_t repli_stretch_for_load(const struct repl *repl, uint64_t delay_ns, uint64_t limit_ns)
+uint64_t repli_get_load_delay_ns(const struct repl *repl)
 {
     const uint64_t usual_ns = get_usual_latency_ns(repl);
-    const uint64_t load_ns =
-        usual_ns > repl->round_trip_ns ? 8 * (usual_ns - repl->round_trip_ns) : 0;
+    return usual_ns > repl->round_trip_ns ? usual_ns - repl->round_trip_ns : 0;
+}
+
+uint64_t repli_stretch_for_load(const struct repl *repl, uint64_t delay_ns, uint64_t limit_ns)
+{
+    const uint64_t load_ns = 8 * repli_get_load_delay_ns(repl);
     const uint64_t stretched_ns = load_ns < limit_ns ? load_ns : limit_ns;
     return stretched_ns > delay_ns ? stretched_ns : delay_ns;
 }

@@ -13,13 +13,14 @@ enum { JOBS_MAX = 400000 };
 static struct job {
     struct repl_ticket ticket;
     struct cluster_event end;
-    uint64_t work_ns, delay_ns, sent_ns, took_ns;
+    uint64_t work_ns, delay_ns, sent_ns, started_ns, took_ns;
     enum { WAITING, RUNNING, DONE, REFUSED } state;
 } * jobs;
 static size_t job_count;
 static uint64_t server_free_ns;
 static uint64_t statement; /* this and the next apply to the jobs that are submitted */
 static bool is_scan;
+static bool is_remote; /* the server is a peer, so the node measures its delay */
 
 static struct repl *get_repl(void)
 {
@@ -32,6 +33,10 @@ static void end_job(struct cluster_world *world, struct cluster_event *event)
     struct job *job = BASE_CONTAINER(event, struct job, end);
     job->state = DONE;
     job->took_ns = world->now_ns - job->sent_ns;
+    if (is_remote && !job->delay_ns) {
+        get_repl()->usual_latency_ns = world->now_ns - job->started_ns;
+        get_repl()->usual_latency_at_ns = repli_now(get_repl());
+    }
     repl_permit_release(get_repl(), &job->ticket.permit, true);
 }
 
@@ -41,6 +46,7 @@ static void start(struct repl_ticket *ticket)
     ck_assert_int_eq(job->state, WAITING);
 
     job->state = RUNNING;
+    job->started_ns = w.now_ns;
     server_free_ns = (server_free_ns > w.now_ns ? server_free_ns : w.now_ns) + job->work_ns;
 
     /* Scans take turns page by page, so one without work does not wait for the others. */
@@ -95,7 +101,7 @@ static void setup(void)
 {
     jobs = calloc(JOBS_MAX, sizeof *jobs);
     job_count = server_free_ns = statement = 0;
-    is_scan = false;
+    is_scan = is_remote = false;
     wt_init(&(struct wt_options){.nodes = 1, .rf = 1, .tune = tune, .seed = 1});
     wt_start_all();
 }
@@ -157,6 +163,44 @@ TEST(a_light_statement_passes_a_heavy_one_on_its_connection)
 
     for (const struct job *job = jobs; job < jobs + job_count; job++)
         ck_assert(!job->ticket.statement || (job->state == DONE && job->took_ns < CLUSTER_S));
+}
+
+/* The server takes 250 jobs a second, and is offered 1,000 of 100 or 1,000 classes. A light client
+ * needs more than the share of one class, and uses either its own class or one of those. */
+TEST_LOOP(many_classes_share_the_limit_of_the_node, 0, 4)
+{
+    size_t first = 0;
+    is_remote = true;
+    for (unsigned ms = 0; ms < 20000; ms++) {
+        first = ms == 10000 ? job_count : first;
+        submit(1 + ms % (_i & 1 ? 1000 : 100), 1, 1, 4 * CLUSTER_MS, 0);
+        if (ms % 100 == 0)
+            submit(_i & 2 ? 1 : 0, 2, 0, 4 * CLUSTER_MS, 0);
+        cluster_run(&w, CLUSTER_MS);
+    }
+    cluster_run(&w, 2 * CLUSTER_S);
+
+    ck_assert_uint_gt(count_jobs(first, 1, DONE, 1500 * CLUSTER_MS), 2200);
+    ck_assert_uint_eq(count_jobs(0, 2, DONE, CLUSTER_S), 200);
+}
+
+/* The jobs of 100 classes wait five seconds for a dead replica. Those of the same connection in
+ * another class take 20 ms, which the node counts as load. */
+TEST(stuck_classes_do_not_use_up_the_limit_of_the_node)
+{
+    size_t served = 0;
+    is_remote = true;
+    for (unsigned step = 0; step < 2000; step++) {
+        submit(1 + step % 100, 1, 1, 0, 5 * CLUSTER_S);
+        if (step % 20 == 0)
+            submit(0, 1, 1, 20 * CLUSTER_MS, 0);
+        cluster_run(&w, 10 * CLUSTER_MS);
+    }
+    cluster_run(&w, 2 * CLUSTER_S);
+
+    for (const struct job *job = jobs; job < jobs + job_count; job++)
+        served += !job->ticket.class && job->state == DONE;
+    ck_assert_uint_eq(served, 100);
 }
 
 /* The server takes ten scans a second, and is offered fifty, of ten tables. */
