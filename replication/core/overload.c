@@ -4,6 +4,9 @@
  * their statements, and each level is served round-robin. A queue is in the tree only while it has
  * tickets below it.
  *
+ * Each class has a limit, and so has the node. The first follows the latency of the class, and the
+ * second the delay of calls to peers.
+ *
  * A request that runs entirely on the loop is never concurrent with another, so no limit would hold
  * it back. Requests therefore start for at most SLICE_NS in one iteration of the loop. The loop
  * then reads its sockets again, so that the backlog is here, where its age is known.
@@ -58,7 +61,7 @@ struct repli_request_class {
     double average_share;    /* likewise of repl_permit.share */
     uint64_t started_ns;     /* when its latest request started */
     uint64_t started_sum_ns; /* of the running requests, modulo 2^64 */
-    bool is_scan;
+    bool is_scan, is_serial;
     /* Its clients and connections, by repl_permit.senders. Those with equal hashes count as one. */
     struct sender {
         uint32_t running : 31;
@@ -158,13 +161,14 @@ static struct repli_request_class *acquire_class(struct repli_overload *o,
     if (class->running || !is_empty(queue))
         return class;
 
-    if (class->limit < LIMIT_MIN) {
-        class->limit = ticket->is_scan ? LIMIT_MIN : LIMIT_INITIAL;
+    if (class->limit < 1) {
+        class->limit = ticket->is_serial ? 1 : ticket->is_scan ? LIMIT_MIN : LIMIT_INITIAL;
     } else {
         TAILQ_REMOVE(&o->idle, queue, link);
         o->idle_count--;
     }
     class->is_scan = ticket->is_scan;
+    class->is_serial = ticket->is_serial;
     o->scan_class_count += class->is_scan;
     return class;
 }
@@ -176,7 +180,10 @@ static void release_class(struct repli_overload *o, struct repli_request_class *
         return;
 
     o->scan_class_count -= class->is_scan;
-    TAILQ_INSERT_TAIL(&o->idle, &class->queue, link);
+    if (class->is_serial) /* There are countless partitions, so they are evicted first. */
+        TAILQ_INSERT_HEAD(&o->idle, &class->queue, link);
+    else
+        TAILQ_INSERT_TAIL(&o->idle, &class->queue, link);
     if (++o->idle_count <= IDLE_MAX)
         return;
 
@@ -228,11 +235,13 @@ static double count_running(const struct repli_overload *o, const struct repli_r
 /* Returns the latency in nanoseconds at which the limit of the class neither grows nor shrinks. It
  * is TARGET_NS for a large limit, and about six times that for the smallest. A heavy class thus
  * yields first, and keeps the delay below the target of a light one, as in Google's Swift. The
- * round trips to distant members do not count as delay. */
+ * round trips to distant members do not count as delay. A serial class gets about half as much,
+ * because its latency varies with the number of turns that other nodes take first. */
 static double get_target_ns(const struct repl *repl, const struct repli_request_class *class)
 {
     const double lightness = 2 * LIMIT_MIN / (2 * LIMIT_MIN + class->limit);
-    return (double)(repl->config.lease_scale * TARGET_NS) * (1 + 7 * lightness) +
+    return (double)(repl->config.lease_scale * TARGET_NS) *
+               (1 + (class->is_serial ? 3 : 7) * lightness) +
            3 * (double)repl->round_trip_ns;
 }
 
@@ -251,6 +260,9 @@ static bool may_start(const struct repl *repl, const struct repli_request_class 
 {
     const uint64_t bytes_max = repl->config.requests_max_bytes;
     const double running = count_running(repl->overload, class);
+
+    if (class->is_serial)
+        return running + 1 <= class->limit;
 
     /* Scans that are late share the node's time, so another one would delay them all. */
     if ((double)get_scan_age_ns(class, now_ns) > get_target_ns(repl, class))
@@ -281,6 +293,11 @@ static void hash_senders(const struct repl_ticket *ticket, struct repl_permit *p
     permit->senders[1] = (uint8_t)((client + ticket->connection) * HASH_FACTOR >> 56);
 }
 
+bool repl_is_loaded(const struct repl *repl)
+{
+    return repli_get_load_delay_ns(repl) >= NODE_TARGET_NS / 16;
+}
+
 /* Returns whether the node's limit allows a client another request. Without it, the smallest limits of a
  * hundred classes would add up to a collapse. It applies only while calls to peers are delayed. A
  * client with less than an equal share may exceed it, and so may a probe, in case the running
@@ -288,8 +305,7 @@ static void hash_senders(const struct repl_ticket *ticket, struct repl_permit *p
 static bool has_capacity(const struct repl *repl, uint64_t client, uint64_t now_ns)
 {
     const struct repli_overload *o = repl->overload;
-    if ((double)o->running < o->limit || now_ns > o->started_ns + PROBE_NS ||
-        repli_get_load_delay_ns(repl) < NODE_TARGET_NS / 16)
+    if ((double)o->running < o->limit || now_ns > o->started_ns + PROBE_NS || !repl_is_loaded(repl))
         return true;
 
     return (double)o->running < 2 * o->limit &&
@@ -329,7 +345,7 @@ static void start_bystander(struct repl *repl)
     LIST_FOREACH (statement, &repl->overload->statements, statement_link) {
         struct repl_ticket *ticket = TAILQ_FIRST(&statement->tickets);
         const struct repli_request_class *class = get_class(ticket);
-        if (now_ns <= class->started_ns + PROBE_NS)
+        if (now_ns <= class->started_ns + PROBE_NS || !has_capacity(repl, ticket->client, now_ns))
             continue;
 
         hash_senders(ticket, &ticket->permit);
@@ -474,7 +490,8 @@ static bool adjust_limit(const struct repl *repl, struct repli_request_class *cl
                  tested = fmax(2 * running,
                                class->is_scan ? 0 : target_ns / (double)(class->average_ns + 1));
     if (step < 0)
-        class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step, LIMIT_MIN);
+        class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step,
+                            class->is_serial ? 1 : LIMIT_MIN);
     else if (class->limit < tested)
         class->limit += step;
     return (double)latency_ns > target_ns;
@@ -557,8 +574,10 @@ static uint64_t get_wait_max_ns(const struct repl *repl, const struct repl_ticke
     const uint64_t burst_ns =
         repl->config.lease_scale * WAIT_NS * (ticket->is_scan ? 3 : 1) + 3 * repl->round_trip_ns;
 
-    /* The newest ticket is spared, so that a pause of the loop does not empty the queue. */
-    if (ticket->queue->parent->is_shedding && TAILQ_NEXT(ticket, link))
+    /* The newest ticket is spared, so that a pause of the loop does not empty the queue. So is a
+     * serial one, whose request has already been decoded. Its long wait lowers the limit of its
+     * table, where refusals cost much less. */
+    if (!class->is_serial && ticket->queue->parent->is_shedding && TAILQ_NEXT(ticket, link))
         return SHEDDING_WAIT_NS;
     return class->limit <= LIMIT_INITIAL && class->average_ns > burst_ns ? class->average_ns
                                                                          : burst_ns;

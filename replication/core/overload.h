@@ -4,9 +4,11 @@
  * A request that asks to start has a ticket, and one that is running has a permit. Requests that
  * cost about the same, such as the writes to one table, form a class. Each class has a
  * concurrency limit, which follows its measured latency as the window of FAST TCP does. Tickets
- * beyond that limit wait in a fair queue, which sheds them by their age as CoDel does.
+ * beyond that limit, or beyond the limit of all classes together, wait in a fair queue, which sheds
+ * them by their age as CoDel does.
  *
- * Only the first step of a client's request may take a ticket. Whatever completes work that has
+ * Only the first step of a client's request may take a ticket. A conditional write may take a
+ * second one for its partition, before it has sent any message. Whatever completes work that has
  * begun must bypass this module, for example a Paxos ACCEPT, a hint or a view update.
  *
  * All functions run on the event loop's thread, inside or outside an event, and never block. */
@@ -57,7 +59,10 @@ struct repl_ticket {
     /* Any numbers that identify the request's class, its client, the client's connection, and its
      * statement. A class serves its clients in turn, and so on down to the statements. */
     uint64_t class, client, connection, statement;
-    bool is_scan;        /* its client expects it to be slow, so it may wait three times as long */
+    bool is_scan; /* its client expects it to be slow, so it may wait three times as long */
+    /* The requests of its class take turns, as the conditional writes of one partition do. A second
+     * one adds only delay, so the limit may fall to 1 and is never exceeded. */
+    bool is_serial;
     uint64_t arrived_ns; /* monotonic time from which its wait counts, or 0 for now */
     struct repl_permit permit;
     struct repli_ticket_queue *queue; /* NULL unless it is waiting */
@@ -79,6 +84,9 @@ void repl_ticket_cancel(struct repl *repl, struct repl_ticket *ticket);
  * adjusts the limit of its class. Does nothing with an empty permit. Every permit must be released
  * before repl_close() returns. */
 void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has_run);
+
+/* Returns whether load noticeably delays the calls of this node to its peers. */
+bool repl_is_loaded(const struct repl *repl);
 
 /* Sets out->table to the name of a table, unless it has been dropped. */
 void repl_shed_set_table(const struct repl *repl, struct base_uuid table_id, struct repl_shed *out);

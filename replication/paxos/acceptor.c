@@ -123,7 +123,7 @@ static void respond_with_rows(struct repl *repl, struct repli_paxos_request *req
             i->admitted = request->ballot; /* invariant 8 */
         i->lease_until_ns =
             repli_now(repl) +
-            repli_paxos_scale(repl, request->lease_ns ? request->lease_ns : REPLI_PAXOS_LEASE_NS);
+            repli_paxos_stretch(repl, request->lease_ns ? request->lease_ns : REPLI_PAXOS_LEASE_NS);
         i->lease_ns = request->lease_ns;
         i->lease_priority = request->priority;
         /* Other recovery rounds would keep preempting a distant one, which needs a long time. */
@@ -420,7 +420,7 @@ static void try_promise(struct repl *repl, struct repli_paxos_request *request)
 /* Offers the free lease to the waiting PREPAREs in ballot order, until one takes it. If the
  * partition has just been written (`changed`), the remaining ones receive the new rows without a
  * promise instead of waiting further. Most of their proposers will find that their conditions now
- * fail, and then need no promise. */
+ * fail, and then need no promise. Under load, those that have asked to wait continue to do so. */
 void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i, bool changed)
 {
     repli_instance_resume_accepts(repl, i, 0, BASE_OK);
@@ -454,7 +454,9 @@ void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *i
     for (struct repli_paxos_request *next; others; others = next) {
         next = others->next;
         others->next = NULL;
-        others->waits &= others->deep || others->has_reads; /* these still need a promise */
+        /* A deep round or a transaction still needs a promise. Under load, a proposer has time
+         * for only a few turns, so it must not lose its place. */
+        others->waits &= others->deep || others->has_reads || repl_is_loaded(repl);
         try_promise(repl, others);
     }
 

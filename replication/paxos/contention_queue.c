@@ -10,7 +10,8 @@
 
 #define STALL_NS (2 * REPLI_PAXOS_LEASE_NS)
 
-static struct repli_contention_queue *find_queue(struct repl *repl, const struct repli_round *r)
+struct repli_contention_queue *repli_contention_queue_find(struct repl *repl,
+                                                           const struct repli_round *r)
 {
     return &repl->paxos->queues[(uint64_t)model_token_get(r->pkey.data) % REPLI_PAXOS_QUEUES];
 }
@@ -18,7 +19,7 @@ static struct repli_contention_queue *find_queue(struct repl *repl, const struct
 void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
                                   struct repli_timer *wake)
 {
-    struct repli_contention_queue *queue = find_queue(repl, r);
+    struct repli_contention_queue *queue = repli_contention_queue_find(repl, r);
     if (r->wake)
         return;
     if (TAILQ_EMPTY(&queue->rounds))
@@ -32,14 +33,14 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
 
 bool repli_contention_queue_allow_delay(struct repl *repl, const struct repli_round *r)
 {
-    struct repli_contention_queue *queue = find_queue(repl, r);
+    struct repli_contention_queue *queue = repli_contention_queue_find(repl, r);
     queue->delayed_until_ns = repli_now(repl) + REPLI_SYNC_LAZY_NS;
     return TAILQ_EMPTY(&queue->rounds);
 }
 
 uint64_t repli_contention_queue_wait_ns(struct repl *repl, const struct repli_round *r)
 {
-    const struct repli_contention_queue *queue = find_queue(repl, r);
+    const struct repli_contention_queue *queue = repli_contention_queue_find(repl, r);
     const uint64_t stall_ns = repli_stretch_for_load(repl, repli_paxos_scale(repl, STALL_NS),
                                                      repl->config.conditional_timeout_ns);
     const uint64_t until_ns = queue->advanced_ns + stall_ns, now_ns = repli_now(repl);
@@ -51,7 +52,7 @@ void repli_contention_queue_leave(struct repl *repl, struct repli_round *r)
 {
     if (!r->wake)
         return;
-    struct repli_contention_queue *queue = find_queue(repl, r);
+    struct repli_contention_queue *queue = repli_contention_queue_find(repl, r);
     const struct repli_round *next = TAILQ_NEXT(r, queue_link);
     if (r == TAILQ_FIRST(&queue->rounds) && next && next->wake != r->wake && !repl->closing)
         repli_timer_arm_after(repl, next->wake, 0);

@@ -65,6 +65,14 @@ static inline uint64_t repli_paxos_scale(const struct repl *repl, uint64_t ns)
     return repl->config.lease_scale * ns;
 }
 
+/* Does the same for a time in which a proposer must take its next step. Load lengthens it to at most
+ * half of the timeout, because otherwise each proposer would be preempted before its ACCEPT. */
+static inline uint64_t repli_paxos_stretch(const struct repl *repl, uint64_t ns)
+{
+    return repli_stretch_for_load(repl, repli_paxos_scale(repl, ns),
+                                  repl->config.conditional_timeout_ns / 2);
+}
+
 /* Returns the time that is added to the leases, timeouts and recovery delays of a transaction with
  * `count` partitions. */
 static inline uint64_t repli_paxos_get_allowance_ns(size_t count)
@@ -250,6 +258,8 @@ struct repli_paxos {
         TAILQ_HEAD(, repli_round) rounds;
         uint64_t advanced_ns;      /* when a round last left the queue */
         uint64_t delayed_until_ns; /* a transaction's DONE may be held back until then */
+        unsigned client_count;     /* the proposals of clients, whether or not they are queued */
+        bool needs_tickets;        /* see admit_proposal() in proposer.c */
     } queues[REPLI_PAXOS_QUEUES];
     LIST_HEAD(, repli_txn) transactions; /* in progress (transaction.c) */
     size_t commit_count;             /* the writes of chosen values that DONE has yet to follow */
@@ -729,6 +739,9 @@ bool repli_round_must_sync_first(const struct repli_round *round);
  * known to be done. Updates `found_accepted` and `found_done`. */
 const struct repli_vote *repli_round_find_accepted(struct repli_round *round);
 
+/* Returns the contention queue of the round's partition. */
+struct repli_contention_queue *repli_contention_queue_find(struct repl *repl,
+                                                           const struct repli_round *round);
 /* Appends the round to its contention queue (contention_queue.c) unless it is queued already.
  * `wake` fires when it reaches the front. All rounds of one transaction share the same timer. */
 void repli_contention_queue_enter(struct repl *repl, struct repli_round *round,

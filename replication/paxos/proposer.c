@@ -31,6 +31,8 @@
 #include "model/row/condition.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
+#include "model/schema/database.h"
+#include "model/schema/system_keyspaces.h"
 #include "replication/core/reservations.h"
 #include "replication/core/space.h"
 #include "replication/lwt/evaluate.h"
@@ -102,6 +104,10 @@ struct repli_proposal {
     bool must_renew;                    /* the PREPARE has outlasted a deadline */
     size_t admitted;                    /* bytes charged by repli_admit() */
     struct repl_reservation memory;     /* for the rows in the promises */
+    /* These belong to admit_proposal(). `queue` counts this proposal, or is NULL. */
+    struct repl *repl;
+    struct repli_contention_queue *queue;
+    struct repl_ticket ticket;
 };
 
 /* Sends PREPARE with a new ballot, planning again first if the plan is outdated. */
@@ -169,6 +175,10 @@ static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
     REPLI_ROUND_TRACE(repl, &p->round, "proposal ends: %s", base_err_describe(rc));
     repli_round_stop(repl, &p->round);
     repli_contention_queue_leave(repl, &p->round);
+    if (p->queue)
+        p->queue->client_count--;
+    repl_ticket_cancel(repl, &p->ticket);
+    repl_permit_release(repl, &p->ticket.permit, true);
 
     /* Free the rows early, because building the client's result makes further copies of them. */
     for (size_t i = 0; i < p->round.vote_count; i++)
@@ -362,13 +372,16 @@ static void schedule_retry(struct repl *repl, struct repli_proposal *p, uint64_t
 }
 
 /* Gives a distant proposal the time for its ACCEPT, its write and its sync, and a spare round trip.
- * The wait for its turn would otherwise end in an unknown outcome. No request gets more than the
- * configured timeout, on which recovery.c relies. */
+ * Load earns a proposal time in the same way. The wait for its turn would otherwise end in an
+ * unknown outcome, and in an open value that blocks the partition until its recovery. No request
+ * gets more than the configured timeout, on which recovery.c relies. */
 static void postpone_deadline(struct repl *repl, struct repli_proposal *p)
 {
     const uint64_t needed_ns = p->round.round_trip_ns ? 4 * repl->paxos->round_trip_ns : 0,
                    limit_ns = repl->config.conditional_timeout_ns;
-    const uint64_t end_ns = repli_now(repl) + (needed_ns < limit_ns ? needed_ns : limit_ns);
+    const uint64_t end_ns =
+        repli_now(repl) +
+        repli_stretch_for_load(repl, needed_ns < limit_ns ? needed_ns : limit_ns, limit_ns);
     if (repli_now(repl) <= p->propose_by_ns && p->round.deadline_ns < end_ns)
         p->round.deadline_ns = end_ns;
 }
@@ -894,7 +907,7 @@ static void check_votes(struct repl *repl, struct repli_round *r)
 
         /* Giving up an ACCEPT can make the outcome unknown, whereas a PREPARE is just repeated. */
         const uint64_t wait_ns = p->phase == PHASE_ACCEPT ? REPLI_PAXOS_RECOVER_NS : STRAGGLER_NS;
-        repli_timer_arm_after(repl, &p->straggler_timer, repli_paxos_scale(repl, wait_ns));
+        repli_timer_arm_after(repl, &p->straggler_timer, repli_paxos_stretch(repl, wait_ns));
     }
 }
 
@@ -930,6 +943,69 @@ static struct repli_proposal *proposal_new(struct repl *repl)
     LIST_INSERT_HEAD(&subsystem->proposals, p, link);
     subsystem->proposal_count++;
     return p;
+}
+
+/* Begins the first round. The wait for a ticket does not count towards the timeout. */
+static void start_proposal(struct repl_ticket *ticket)
+{
+    struct repli_proposal *p = BASE_CONTAINER(ticket, struct repli_proposal, ticket);
+    struct repl *repl = p->repl;
+
+    const uint64_t deadline_ns = p->round.deadline_ns + (repli_now(repl) - p->started_ns);
+    p->started_ns = repli_now(repl);
+    p->round.deadline_ns = p->propose_by_ns = deadline_ns;
+    repli_timer_arm(repl, &p->deadline,
+                    repl->has_several_dcs ? (p->started_ns + deadline_ns) / 2 : deadline_ns);
+    begin_round(repl, p);
+}
+
+static void on_refused(struct repl *repl, struct repli_timer *timer)
+{
+    fail_proposal(repl, BASE_CONTAINER(timer, struct repli_proposal, deadline), BASE_E_OVERLOADED,
+                  "too many writers are waiting for the partition, so retry later");
+}
+
+/* Fails the proposal from a timer, because its client's callback may submit another ticket. */
+static void refuse_proposal(struct repl_ticket *ticket)
+{
+    struct repli_proposal *p = BASE_CONTAINER(ticket, struct repli_proposal, ticket);
+    p->deadline.fired = on_refused;
+    repli_timer_arm_after(p->repl, &p->deadline, 0);
+}
+
+static void describe_proposal(const struct repl_ticket *ticket, struct repl_shed *out)
+{
+    const struct repli_proposal *p = BASE_CONTAINER(ticket, struct repli_proposal, ticket);
+    strcpy(out->client, "writers of one partition");
+    repl_shed_set_table(p->repl, p->round.table_id, out);
+}
+
+/* Starts a planned proposal, or makes it wait before it has sent anything. A loaded cluster
+ * completes only a few rounds a second in one partition, which is less than the smallest limit of a
+ * table admits. A partition with several proposals therefore becomes a class of overload control,
+ * until none is left. The cluster's own writes are exempt, as are those with their own timeout. */
+static void admit_proposal(struct repl *repl, struct repli_proposal *p)
+{
+    static const struct repl_ticket_ops ops = {start_proposal, refuse_proposal, describe_proposal};
+    const struct repli_round *r = &p->round;
+
+    p->repl = repl;
+    if (!p->standing && !p->write->timeout_ns && !model_is_system_keyspace(r->table->keyspace) &&
+        !model_is_database_table(r->table->name)) {
+        struct repli_contention_queue *queue = p->queue = repli_contention_queue_find(repl, r);
+        queue->needs_tickets =
+            queue->client_count++ > 0 && (queue->needs_tickets || repl_is_loaded(repl));
+    }
+    if (!p->queue || !p->queue->needs_tickets) {
+        start_proposal(&p->ticket);
+        return;
+    }
+
+    const uint64_t class =
+        base_checksum(&r->table_id, sizeof r->table_id) ^ (uint64_t)model_token_get(r->pkey.data);
+    p->ticket =
+        (struct repl_ticket){.ops = &ops, .class = class, .client = class, .is_serial = true};
+    repl_ticket_submit(repl, &p->ticket);
 }
 
 void repli_proposal_start(struct repl *repl, struct repl_write *write, uint64_t deadline_ns)
@@ -972,10 +1048,8 @@ void repli_proposal_acquire(struct repl *repl, struct repl_write *write, uint64_
     }
 
     repl->client_requests++;
-    p->round.deadline_ns = p->propose_by_ns = deadline_ns;
-    repli_timer_arm(repl, &p->deadline,
-                    repl->has_several_dcs ? (p->started_ns + deadline_ns) / 2 : deadline_ns);
-    begin_round(repl, p);
+    p->round.deadline_ns = deadline_ns;
+    admit_proposal(repl, p);
 }
 
 bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *table_id,

@@ -139,6 +139,58 @@ TEST_LOOP(contended_updates_all_succeed, 0, 5)
     wt_end();
 }
 
+enum { LOAD_STEPS = 2000, HOT_STEPS = 1500, PLAIN_PER_STEP = 3 };
+
+/* Load delays each message by 70 to 110 ms, so a partition takes only a few writes a second. It is
+ * offered 100 a second through three nodes. Nearly all must either succeed or be refused. */
+TEST_LOOP(hot_partition_of_a_loaded_cluster_finishes_what_it_admits, 0, 3)
+{
+    static struct wt_write plain[LOAD_STEPS * PLAIN_PER_STEP], hot[HOT_STEPS];
+    unsigned applied = 0, refused = 0;
+    wt_init(&(struct wt_options){.nodes = 3, .rf = 3, .seed = (uint64_t)_i + 1});
+    wt_start_all();
+    ck_assert_int_eq(cas(0, 7, NULL, "first"), BASE_OK);
+    cluster_run(&w, 3 * CLUSTER_S);
+    w.options.delay_min_ns = 70 * CLUSTER_MS;
+    w.options.delay_max_ns = 40 * CLUSTER_MS;
+
+    for (int step = 0; step < LOAD_STEPS; step++) {
+        for (int i = step * PLAIN_PER_STEP; i < (step + 1) * PLAIN_PER_STEP; i++) {
+            wt_write_init(&plain[i], BASE_CL_QUORUM);
+            wt_add(&plain[i], (size_t)i % 3, 8, 1, "plain", 0);
+            wt_begin(&plain[i], (size_t)i % 3);
+        }
+
+        const int i = step - (LOAD_STEPS - HOT_STEPS);
+        if (i >= 0) {
+            wt_write_init(&hot[i], BASE_CL_QUORUM);
+            wt_add(&hot[i], (size_t)i % 3, 7, 2 + i, "hot", 0);
+            ck_assert_int_eq(registers_put_condition(&hot[i].condition, ckey_of(1), 3, "first"),
+                             BASE_OK);
+            hot[i].write.spec.condition = base_buf_view(&hot[i].condition);
+            wt_begin(&hot[i], (size_t)i % 3);
+        }
+        cluster_run(&w, 10 * CLUSTER_MS);
+    }
+
+    for (int i = 0; i < HOT_STEPS; i++) {
+        const int rc = wt_finish(&hot[i]);
+        applied += rc == BASE_OK;
+        refused += rc == BASE_E_OVERLOADED;
+        for (size_t node = 0; node < 3 && rc == BASE_E_OVERLOADED; node++)
+            ck_assert_str_eq(wt_get(node, 7, 2 + i), "");
+        wt_write_fini(&hot[i]);
+    }
+    for (size_t i = 0; i < BASE_COUNT(plain); i++) {
+        (void)wt_finish(&plain[i]);
+        wt_write_fini(&plain[i]);
+    }
+
+    ck_assert_uint_ge(applied, 50);
+    ck_assert_uint_ge(applied + refused, HOT_STEPS - 4);
+    wt_end();
+}
+
 TEST_GROUP(.name = "by_hand", .timeout_s = 120);
 
 TEST(sequential_cas_from_any_node)
