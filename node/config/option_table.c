@@ -152,7 +152,7 @@ const struct nodei_option nodei_options[] = {
      3600 * SECOND, "1800ms", NULL,
      "Contention timeout of lightweight transactions (conditional writes). At SERIAL with several "
      "data centres, a write may wait for up to 20 round trips more, as long as the replicas "
-     "respond."},
+     "respond. Under load, a write that has been proposed may get up to one more timeout."},
     {"cassandra_metric_names", NULL, NODEI_KIND_WORD, FIELD(cassandra_metric_names), 0, 1, "false",
      bool_words,
      "`true` adds the names used by Prometheus' JMX exporter for Cassandra to `/metrics`."},
