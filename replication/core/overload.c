@@ -308,8 +308,7 @@ static bool has_capacity(const struct repl *repl, uint64_t client, uint64_t now_
     if ((double)o->running < o->limit || now_ns > o->started_ns + PROBE_NS || !repl_is_loaded(repl))
         return true;
 
-    return (double)o->running < 2 * o->limit &&
-           (double)o->client_running[hash_client(client) >> 56] * o->client_count < o->limit;
+    return (o->client_running[hash_client(client) >> 56] + 1.0) * o->client_count <= o->limit;
 }
 
 static void start(struct repl *repl, struct repli_request_class *class, struct repl_ticket *ticket,
