@@ -4,6 +4,9 @@
  * their statements, and each level is served round-robin. A queue is in the tree only while it has
  * tickets below it.
  *
+ * Each class has a limit, and so has the node. The first follows the latency of the class, and the
+ * second the delay of calls to peers.
+ *
  * A request that runs entirely on the loop is never concurrent with another, so no limit would hold
  * it back. Requests therefore start for at most SLICE_NS in one iteration of the loop. The loop
  * then reads its sockets again, so that the backlog is here, where its age is known.
@@ -27,10 +30,12 @@
 #define SLICE_NS UINT64_C(2000000)
 #define TICK_NS UINT64_C(25000000)
 #define TARGET_NS UINT64_C(125000000)
+#define NODE_TARGET_NS (2 * TARGET_NS)       /* of repli_get_load_delay_ns() */
 #define WAIT_NS UINT64_C(1000000000)         /* the least for which a burst may wait */
 #define SHEDDING_WAIT_NS UINT64_C(100000000) /* after a refusal, until the queue is empty */
 #define PROBE_NS UINT64_C(100000000)         /* see may_start() */
 #define REPORT_NS UINT64_C(30000000000)
+#define HASH_FACTOR UINT64_C(0x9e3779b97f4a7c15)
 enum { LIMIT_MIN = 4, LIMIT_INITIAL = 16, LIMIT_SMALL = 64, IDLE_MAX = 256, LEVELS = 4 };
 enum { REQUEST_BYTES = 8192 }; /* the memory of a small request, including that of its client */
 
@@ -56,7 +61,7 @@ struct repli_request_class {
     double average_share;    /* likewise of repl_permit.share */
     uint64_t started_ns;     /* when its latest request started */
     uint64_t started_sum_ns; /* of the running requests, modulo 2^64 */
-    bool is_scan;
+    bool is_scan, is_serial;
     /* Its clients and connections, by repl_permit.senders. Those with equal hashes count as one. */
     struct sender {
         uint32_t running : 31;
@@ -71,6 +76,10 @@ struct repli_overload {
     struct queue_list idle; /* the least recently used comes first */
     size_t idle_count, running;
     size_t scan_class_count; /* the classes of scans that are not idle */
+    double limit;            /* of all classes together; see has_capacity() */
+    uint64_t started_ns;     /* when the latest request started */
+    /* The running requests by the hash of their client, and the number of hashes that have any. */
+    uint32_t client_running[UINT8_MAX + 1], client_count;
     uint64_t slice_used_ns, next_tick_ns;
     struct repli_timer timer;
     struct repl_shed shed[REPL_SHED_MAX];
@@ -152,13 +161,14 @@ static struct repli_request_class *acquire_class(struct repli_overload *o,
     if (class->running || !is_empty(queue))
         return class;
 
-    if (class->limit < LIMIT_MIN) {
-        class->limit = ticket->is_scan ? LIMIT_MIN : LIMIT_INITIAL;
+    if (class->limit < 1) {
+        class->limit = ticket->is_serial ? 1 : ticket->is_scan ? LIMIT_MIN : LIMIT_INITIAL;
     } else {
         TAILQ_REMOVE(&o->idle, queue, link);
         o->idle_count--;
     }
     class->is_scan = ticket->is_scan;
+    class->is_serial = ticket->is_serial;
     o->scan_class_count += class->is_scan;
     return class;
 }
@@ -170,7 +180,10 @@ static void release_class(struct repli_overload *o, struct repli_request_class *
         return;
 
     o->scan_class_count -= class->is_scan;
-    TAILQ_INSERT_TAIL(&o->idle, &class->queue, link);
+    if (class->is_serial) /* There are countless partitions, so they are evicted first. */
+        TAILQ_INSERT_HEAD(&o->idle, &class->queue, link);
+    else
+        TAILQ_INSERT_TAIL(&o->idle, &class->queue, link);
     if (++o->idle_count <= IDLE_MAX)
         return;
 
@@ -222,11 +235,13 @@ static double count_running(const struct repli_overload *o, const struct repli_r
 /* Returns the latency in nanoseconds at which the limit of the class neither grows nor shrinks. It
  * is TARGET_NS for a large limit, and about six times that for the smallest. A heavy class thus
  * yields first, and keeps the delay below the target of a light one, as in Google's Swift. The
- * round trips to distant members do not count as delay. */
+ * round trips to distant members do not count as delay. A serial class gets about half as much,
+ * because its latency varies with the number of turns that other nodes take first. */
 static double get_target_ns(const struct repl *repl, const struct repli_request_class *class)
 {
     const double lightness = 2 * LIMIT_MIN / (2 * LIMIT_MIN + class->limit);
-    return (double)(repl->config.lease_scale * TARGET_NS) * (1 + 7 * lightness) +
+    return (double)(repl->config.lease_scale * TARGET_NS) *
+               (1 + (class->is_serial ? 3 : 7) * lightness) +
            3 * (double)repl->round_trip_ns;
 }
 
@@ -246,6 +261,9 @@ static bool may_start(const struct repl *repl, const struct repli_request_class 
     const uint64_t bytes_max = repl->config.requests_max_bytes;
     const double running = count_running(repl->overload, class);
 
+    if (class->is_serial)
+        return running + 1 <= class->limit;
+
     /* Scans that are late share the node's time, so another one would delay them all. */
     if ((double)get_scan_age_ns(class, now_ns) > get_target_ns(repl, class))
         return running < LIMIT_MIN;
@@ -262,12 +280,35 @@ static bool may_start(const struct repl *repl, const struct repli_request_class 
     return running < (has_memory ? class->limit : LIMIT_MIN);
 }
 
+static uint64_t hash_client(uint64_t client)
+{
+    return (client + 1) * HASH_FACTOR;
+}
+
 /* Sets permit->senders for a ticket. */
 static void hash_senders(const struct repl_ticket *ticket, struct repl_permit *permit)
 {
-    const uint64_t factor = UINT64_C(0x9e3779b97f4a7c15), client = (ticket->client + 1) * factor;
+    const uint64_t client = hash_client(ticket->client);
     permit->senders[0] = (uint8_t)(client >> 56);
-    permit->senders[1] = (uint8_t)((client + ticket->connection) * factor >> 56);
+    permit->senders[1] = (uint8_t)((client + ticket->connection) * HASH_FACTOR >> 56);
+}
+
+bool repl_is_loaded(const struct repl *repl)
+{
+    return repli_get_load_delay_ns(repl) >= NODE_TARGET_NS / 16;
+}
+
+/* Returns whether the node's limit allows a client another request. Without it, the smallest limits of a
+ * hundred classes would add up to a collapse. It applies only while calls to peers are delayed. A
+ * client with less than an equal share may exceed it, and so may a probe, in case the running
+ * requests are stuck. */
+static bool has_capacity(const struct repl *repl, uint64_t client, uint64_t now_ns)
+{
+    const struct repli_overload *o = repl->overload;
+    if ((double)o->running < o->limit || now_ns > o->started_ns + PROBE_NS || !repl_is_loaded(repl))
+        return true;
+
+    return (o->client_running[hash_client(client) >> 56] + 1.0) * o->client_count <= o->limit;
 }
 
 static void start(struct repl *repl, struct repli_request_class *class, struct repl_ticket *ticket,
@@ -277,12 +318,13 @@ static void start(struct repl *repl, struct repli_request_class *class, struct r
 
     o->running++;
     class->running++;
-    class->started_ns = now_ns;
+    o->started_ns = class->started_ns = now_ns;
     class->started_sum_ns += now_ns;
     ticket->permit = (struct repl_permit){.class = class, .started_ns = now_ns};
     hash_senders(ticket, &ticket->permit);
     for (size_t i = 0; i < BASE_COUNT(ticket->permit.senders); i++)
         class->senders[i][ticket->permit.senders[i]].running++;
+    o->client_count += o->client_running[ticket->permit.senders[0]]++ == 0;
     ticket->ops->start(ticket);
 
     o->slice_used_ns += read_clock(repl) - now_ns;
@@ -302,7 +344,7 @@ static void start_bystander(struct repl *repl)
     LIST_FOREACH (statement, &repl->overload->statements, statement_link) {
         struct repl_ticket *ticket = TAILQ_FIRST(&statement->tickets);
         const struct repli_request_class *class = get_class(ticket);
-        if (now_ns <= class->started_ns + PROBE_NS)
+        if (now_ns <= class->started_ns + PROBE_NS || !has_capacity(repl, ticket->client, now_ns))
             continue;
 
         hash_senders(ticket, &ticket->permit);
@@ -320,6 +362,24 @@ static void start_bystander(struct repl *repl)
     }
 }
 
+/* Returns the next ticket of the first client of a class for which the node has capacity, or NULL.
+ * Only that client loses its place. */
+static struct repl_ticket *take_turn(struct repl *repl, struct repli_ticket_queue *class,
+                                     uint64_t now_ns)
+{
+    struct repli_ticket_queue *client;
+
+    TAILQ_FOREACH (client, &class->children, link) {
+        if (!has_capacity(repl, client->key, now_ns))
+            continue;
+
+        TAILQ_REMOVE(&class->children, client, link);
+        TAILQ_INSERT_TAIL(&class->children, client, link);
+        return TAILQ_FIRST(&rotate(rotate(client))->tickets);
+    }
+    return NULL;
+}
+
 /* Starts one request of each class in turn, until the slice is used or no class may start one. */
 static void start_waiting(struct repl *repl)
 {
@@ -329,12 +389,13 @@ static void start_waiting(struct repl *repl)
     while (o->slice_used_ns < SLICE_NS && TAILQ_FIRST(&o->root.children) != first_blocked) {
         struct repli_ticket_queue *queue = rotate(&o->root);
         const uint64_t now_ns = read_clock(repl);
-        if (!may_start(repl, class_of(queue), now_ns)) {
+        struct repl_ticket *ticket =
+            may_start(repl, class_of(queue), now_ns) ? take_turn(repl, queue, now_ns) : NULL;
+        if (!ticket) {
             first_blocked = first_blocked ? first_blocked : queue;
             continue;
         }
 
-        struct repl_ticket *ticket = TAILQ_FIRST(&rotate(rotate(rotate(queue)))->tickets);
         first_blocked = NULL;
         start(repl, dequeue(o, ticket), ticket, now_ns);
     }
@@ -348,10 +409,11 @@ bool repl_ticket_try_start(struct repl *repl, struct repl_ticket *ticket)
     if (!class || !is_empty(&class->queue)) /* invariant 1 */
         return false;
 
-    /* A class without requests may always start one, so a failure leaves no class idle. */
     const uint64_t now_ns = read_clock(repl);
-    if (!may_start(repl, class, now_ns))
+    if (!may_start(repl, class, now_ns) || !has_capacity(repl, ticket->client, now_ns)) {
+        release_class(o, class);
         return false;
+    }
 
     start(repl, class, ticket, now_ns);
     return true;
@@ -427,10 +489,26 @@ static bool adjust_limit(const struct repl *repl, struct repli_request_class *cl
                  tested = fmax(2 * running,
                                class->is_scan ? 0 : target_ns / (double)(class->average_ns + 1));
     if (step < 0)
-        class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step, LIMIT_MIN);
+        class->limit = fmax(fmin(class->limit, fmax(tested, LIMIT_INITIAL)) + step,
+                            class->is_serial ? 1 : LIMIT_MIN);
     else if (class->limit < tested)
         class->limit += step;
     return (double)latency_ns > target_ns;
+}
+
+/* Changes the node's limit in the same way, but by the delay of calls to peers. A request that
+ * waits for a dead replica or a stuck partition does not raise that delay. */
+static void adjust_node_limit(struct repl *repl)
+{
+    struct repli_overload *o = repl->overload;
+    const double target_ns = (double)(repl->config.lease_scale * NODE_TARGET_NS),
+                 step = fmin(target_ns / (double)(repli_get_load_delay_ns(repl) + 1) - 1, 1),
+                 tested = 2 * (double)o->running;
+
+    if (step < 0)
+        o->limit = fmax(fmin(o->limit, tested) + step, LIMIT_INITIAL);
+    else if (o->limit < tested)
+        o->limit += step;
 }
 
 void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has_run)
@@ -443,14 +521,17 @@ void repl_permit_release(struct repl *repl, struct repl_permit *permit, bool has
     BASE_ASSERT(class->running > 0 && o->running > 0);
     const uint64_t now_ns = read_clock(repl);
     const bool is_slow = has_run && adjust_limit(repl, class, now_ns - permit->started_ns, now_ns);
-    if (has_run)
+    if (has_run) {
         class->average_share += (permit->share - class->average_share) / 8;
+        adjust_node_limit(repl);
+    }
     for (size_t i = 0; i < BASE_COUNT(permit->senders); i++) {
         class->senders[i][permit->senders[i]].running--;
         class->senders[i][permit->senders[i]].was_slow = is_slow;
     }
 
     permit->class = NULL;
+    o->client_count -= --o->client_running[permit->senders[0]] == 0;
     o->running--;
     class->running--;
     class->started_sum_ns -= permit->started_ns;
@@ -492,8 +573,10 @@ static uint64_t get_wait_max_ns(const struct repl *repl, const struct repl_ticke
     const uint64_t burst_ns =
         repl->config.lease_scale * WAIT_NS * (ticket->is_scan ? 3 : 1) + 3 * repl->round_trip_ns;
 
-    /* The newest ticket is spared, so that a pause of the loop does not empty the queue. */
-    if (ticket->queue->parent->is_shedding && TAILQ_NEXT(ticket, link))
+    /* The newest ticket is spared, so that a pause of the loop does not empty the queue. So is a
+     * serial one, whose request has already been decoded. Its long wait lowers the limit of its
+     * table, where refusals cost much less. */
+    if (!class->is_serial && ticket->queue->parent->is_shedding && TAILQ_NEXT(ticket, link))
         return SHEDDING_WAIT_NS;
     return class->limit <= LIMIT_INITIAL && class->average_ns > burst_ns ? class->average_ns
                                                                          : burst_ns;
@@ -595,6 +678,7 @@ static int overload_open(struct repl *repl, struct base_err *err)
 
     TAILQ_INIT(&o->root.children);
     TAILQ_INIT(&o->idle);
+    o->limit = LIMIT_SMALL;
     o->timer.fired = on_timer;
     return BASE_OK;
 }
