@@ -298,10 +298,10 @@ bool repl_is_loaded(const struct repl *repl)
     return repli_get_load_delay_ns(repl) >= NODE_TARGET_NS / 16;
 }
 
-/* Returns whether the node's limit allows a client another request. Without it, the smallest limits of a
- * hundred classes would add up to a collapse. It applies only while calls to peers are delayed. A
- * client with less than an equal share may exceed it, and so may a probe, in case the running
- * requests are stuck. */
+/* Returns whether the node's limit allows a client another request. Without it, the smallest limits
+ * of a hundred classes would add up to a collapse. It applies only while calls to peers are
+ * delayed. A client with less than an equal share may exceed it, and so may a probe, in case the
+ * running requests are stuck. */
 static bool has_capacity(const struct repl *repl, uint64_t client, uint64_t now_ns)
 {
     const struct repli_overload *o = repl->overload;

@@ -65,8 +65,9 @@ static inline uint64_t repli_paxos_scale(const struct repl *repl, uint64_t ns)
     return repl->config.lease_scale * ns;
 }
 
-/* Does the same for a time in which a proposer must take its next step. Load lengthens it to at most
- * half of the timeout, because otherwise each proposer would be preempted before its ACCEPT. */
+/* Does the same for a time in which a proposer must take its next step. Load lengthens it to at
+ * most half of the timeout, because otherwise each proposer would be preempted before its
+ * ACCEPT. */
 static inline uint64_t repli_paxos_stretch(const struct repl *repl, uint64_t ns)
 {
     return repli_stretch_for_load(repl, repli_paxos_scale(repl, ns),

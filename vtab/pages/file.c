@@ -574,8 +574,8 @@ static void claim_access(struct vtabi_file *file, bool writes)
 static void note_emptiness(struct vtabi_file *file)
 {
     const bool is_empty = get_size(file) == 0;
-    file->has_first_pages = file->was_shown_empty && !is_empty;
-    file->has_stale_cache |= file->has_first_pages;
+    if (file->was_shown_empty && !is_empty)
+        file->has_first_pages = file->has_stale_cache = true;
     file->was_shown_empty = is_empty;
 }
 
@@ -588,10 +588,12 @@ static int file_lock(sqlite3_file *handle, int lock)
     if (lock <= file->lock)
         return SQLITE_OK;
 
-    /* This code makes SQLite begin the statement and its transaction again. */
+    /* This code makes SQLite begin the statement and its transaction again. Only a savepoint that
+     * precedes the lock is affected, so other writers, such as the backup API, are spared. */
     if (file->lock == SQLITE_LOCK_SHARED && file->has_first_pages) {
         file->has_first_pages = false;
-        return SQLITE_SCHEMA;
+        if (!sqlite3_get_autocommit(*file->db))
+            return SQLITE_SCHEMA;
     }
 
     if (file->lock == SQLITE_LOCK_NONE) {

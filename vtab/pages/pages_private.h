@@ -73,8 +73,8 @@ struct vtabi_file {
     bool defers_turn; /* SQLite has the RESERVED lock, but no turn has been taken (file.c) */
     /* SQLite's cache has pages that the file lacks, or lacks some that it has. */
     bool has_stale_cache;
-    /* The latest SHARED lock showed no pages; or it showed the first ones since such a lock. */
-    bool was_shown_empty, has_first_pages;
+    bool was_shown_empty; /* the latest SHARED lock showed no pages */
+    bool has_first_pages; /* a later one has shown some, and no write has begun since */
     bool is_in_check; /* the reads come from the private connections of `check`, not from `db` */
     bool has_written; /* xWrite sets it, so that a commit can tell whether its check has written */
     bool is_only_creating; /* no statement but CREATE VIRTUAL TABLE has written the open journal */

@@ -295,11 +295,13 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
         return check_commit(p, file, err);
 
     /* SQLite is either about to load the schema, or to notice that it has been reset. After a
-     * failed prepare it notices only a new cookie, and a reset would hide that. */
+     * failed prepare it tries again only if a database has a new cookie, which a reset would
+     * hide. */
+    const bool has_new_cookie = !has_same_cookie || p->hash != p->built_hash;
     if (vtabi_aliases_are_outdated(host) && vtabi_is_loading_schema(db))
         vtabi_aliases_reconnect(p->host);
     else if (vtabi_aliases_are_outdated(host) && sqlite3_txn_state(db, NULL) == SQLITE_TXN_NONE &&
-             (has_same_cookie || vtabi_running_statement_count(db)))
+             (!has_new_cookie || vtabi_running_statement_count(db)))
         vtabi_host_reset_schema(p->host);
 
     BASE_TRY(verify_snapshot(p, file, err));
