@@ -218,7 +218,7 @@ int lsmi_partition_reader_open(struct lsmi_read *s, const struct model_read *cmd
     r->cmd = cmd;
     r->sstable_count = r->unopened_count = 0;
     r->is_entered = false;
-    BASE_TRY(model_partition_merge_reset(&r->merge, s->source_cap, &s->options));
+    BASE_TRY(model_partition_merge_reset(&r->merge, s->sources_max, &s->options));
 
     /* The memtables are searched while the filters of the SSTables load. */
     if (BASE_LIKELY(!s->cached_rows) || !lsmi_read_open_row_cache(s, cmd)) {

@@ -240,14 +240,16 @@ static inline bool storage_reserve(void ***items, size_t *cap, size_t count, siz
 static inline bool reserve_sources(struct lsmi_read *s, size_t extra)
 {
     const struct lsmi_version *v = s->version;
+    const size_t count = v->memtable_count + v->run_count + extra + 1; /* one is the row cache's */
+    s->sources_max = count > s->sources_max ? count : s->sources_max;
+
     return storage_reserve((void ***)&s->memtables, &s->memtable_cap, v->memtable_count,
                            sizeof **s->memtables) &&
            storage_reserve((void ***)&s->sstables, &s->sstable_cap, v->run_count,
                            sizeof **s->sstables) &&
            base_array_reserve((void **)&s->files, &s->file_cap, v->sstable_count + v->run_count,
                               sizeof *s->files) == BASE_OK &&
-           base_array_reserve((void **)&s->sources, &s->source_cap,
-                              v->memtable_count + v->run_count + extra,
+           base_array_reserve((void **)&s->sources, &s->source_cap, s->sources_max,
                               sizeof *s->sources) == BASE_OK;
 }
 

@@ -92,6 +92,7 @@ struct lsmi_read {
     size_t memtable_cap, sstable_cap; /* numbers of allocated sources */
     struct model_source **sources;    /* the sources that this read uses */
     size_t source_count, source_cap;
+    size_t sources_max; /* the most that a read has reserved, which may be far below the capacity */
     /* In a read of a token range, the SSTables that it needs of each run, followed by NULL. The
      * reader of one partition has its own use for them. */
     struct lsm_sstable **files;
