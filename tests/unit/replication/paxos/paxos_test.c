@@ -798,7 +798,7 @@ static void note_standing_result(struct repl *repl, void *rc, enum repli_standin
                                  const struct base_err *result, struct base_slice rows)
 {
     (void)repl, (void)phase, (void)rows;
-    *(int *)rc = result->code;
+    *(int *)rc = base_err_code(result);
 }
 
 static void ignore_wake(struct repl *repl, struct repli_timer *timer)
