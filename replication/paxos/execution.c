@@ -396,11 +396,11 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_pause_point(t, "transaction-decided");
         t->proposed_epoch = t->parts[0].round.epoch;
         repli_txn_enter(t, PHASE_ACCEPT);
-    } else if ((t->part_count > 1 || !repli_round_has_equal_rows(&t->parts[0].round)) &&
-               (!spec->pauses || repli_txn_is_transactional(t))) {
+    } else if (t->part_count == 1 ? !repli_round_has_equal_rows(&t->parts[0].round)
+                                  : !spec->pauses || repli_txn_is_transactional(t)) {
         /* Safeguard NO_CONFIRMATION: A transaction that only reads confirms its promises, unless it
-         * has read equal rows of one partition. One that pauses does so only if it has a
-         * transactional table. */
+         * has read equal rows of one partition. One that pauses in several partitions of
+         * non-transactional tables needs no confirmation, because its client wants no rows. */
         repli_txn_enter(t, PHASE_CONFIRM);
     } else {
         repli_txn_finish_reading(t);

@@ -135,6 +135,7 @@ static struct client {
     int row;         /* that the transaction increments, or 0 */
     int counters[3]; /* that it has read */
     bool is_local;   /* it uses LOCAL_SERIAL */
+    bool pauses;     /* it keeps its promises, as the read of an UPDATE does */
     bool is_done;
 } clients[NODES];
 
@@ -202,6 +203,7 @@ static void begin_transaction(size_t node, int row, size_t read_count)
                                          .partition_count = 1,
                                          .consistency = BASE_CL_ONE,
                                          .local_serial = c->is_local,
+                                         .pauses = c->pauses,
                                          .decide = decide};
     c->transaction = (struct repl_transaction){.spec = &c->spec, .done = on_done};
     cluster_node_sync_clock(&w.nodes[node]);
@@ -455,15 +457,17 @@ TEST_LOOP(rows_from_before_a_done_are_read_again, 0, 2)
     end_cluster(_i ? "1" : "2");
 }
 
-/* A responds before two writes, and C after it has received only the second. */
-TEST_LOOP(result_never_shows_only_the_later_write, 0, 2)
+/* A responds before two writes, and C after it has received only the second. The reader is a
+ * transaction, a condition (_i is 1), or a transaction that pauses (_i is 2). */
+TEST_LOOP(result_never_shows_only_the_later_write, 0, 3)
 {
     struct wt_write t;
     start_cluster();
     hold_from(Z, 0, BROKEN, ALL);
     wt_write_init(&t, BASE_CL_ONE);
     wt_add(&t, Z, KEY, 3, "both exist", 0);
-    if (_i)
+    clients[Z].pauses = _i == 2;
+    if (_i == 1)
         begin_conditional(&t, Z, MODEL_CONDITION_EXISTS, 2);
     else
         begin_transaction(Z, 0, 1);
@@ -476,7 +480,7 @@ TEST_LOOP(result_never_shows_only_the_later_write, 0, 2)
     run_ms(20);
 
     hold(Z, C, 0);
-    ck_assert_int_eq(_i ? wt_finish(&t) : finish_transaction(Z), BASE_OK);
+    ck_assert_int_eq(_i == 1 ? wt_finish(&t) : finish_transaction(Z), BASE_OK);
     ck_assert_int_ge(clients[Z].counters[1], clients[Z].counters[2]);
     wt_write_fini(&t);
     end_cluster("1");
