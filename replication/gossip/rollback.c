@@ -273,18 +273,45 @@ bool repli_rollback_is_suspected(const struct repl *repl)
     return repl->rollback->detection || repl->rollback->awaited_count;
 }
 
+/* Returns whether this node and `member` are both previous replicas of a range that moves. */
+static bool shares_a_move(const struct repl *repl, int member)
+{
+    const struct ring_state *ring = repl->ring;
+    const int self = repli_self_index(repl);
+    for (const struct ring_moves *g = ring->moves; g < ring->moves + ring->moves_count; g++)
+        for (size_t i = 0; i < g->count; i++)
+            if (ring_set_has(&g->moves[i].from, self) && ring_set_has(&g->moves[i].from, member))
+                return true;
+    return false;
+}
+
 int repli_rollback_find_unchecked(const struct repl *repl)
 {
-    for (size_t i = 0; is_active(repl) && i < repl->ring->member_count; i++) {
+    for (int i = 0; is_active(repl) && i < (int)repl->ring->member_count; i++) {
         const struct ring_member *m = &repl->ring->members[i];
         if (m->gone || m->excluded || repli_is_self(repl, m->host_id))
             continue;
 
         const struct peer *peer = get_peer(repl->rollback, m->host_id);
-        if (!peer || !peer->is_checked)
-            return (int)i;
+        if ((!peer || !peer->is_checked) && (repli_is_leaving(repl) || shares_a_move(repl, i)))
+            return i;
     }
     return -1;
+}
+
+int repli_rollback_check_source(struct repl *repl, struct base_err *err)
+{
+    const int member = repli_rollback_find_unchecked(repl);
+    if (member < 0)
+        return BASE_OK;
+
+    const struct ring_member *m = &repl->ring->members[member];
+    if (repl_is_alive(repl, m->host_id))
+        return base_err_set(err, BASE_E_BUSY, "this node is still checking for a rollback");
+    return base_err_set(err, BASE_E_UNAVAILABLE,
+                        "%.*s has been down since another replica started, and may be the only "
+                        "one with some writes; start it, or remove it with `ringlet removenode`",
+                        BASE_SLICE_ARG(m->address));
 }
 
 bool repl_is_rolled_back(const struct repl *repl)

@@ -16,9 +16,17 @@ bool repli_rollback_is_checking(const struct repl *repl);
 /* Returns true during that check, and while a rollback has not been repaired. */
 bool repli_rollback_is_suspected(const struct repl *repl);
 
-/* Returns the ring index of a member that has not told this node since its start what it remembers,
- * or -1 if there is none. Members that were removed or excluded from repair do not count. */
+/* Returns the ring index of a member that this node must ask before it hands over a range, or -1 if
+ * there is none. Such a member has not told this node since its start what it remembers.
+ *
+ * The previous replicas of this node's moving ranges count, because its votes formed majorities
+ * with theirs. If this node is leaving, all members count, because nobody can detect its rollback
+ * afterwards. Members that were removed or excluded from repair never count. */
 int repli_rollback_find_unchecked(const struct repl *repl);
+
+/* Returns OK if there is no such member, and BUSY if it is alive and about to respond. If it is
+ * down, returns UNAVAILABLE with a message that names it and the remedy. */
+BASE_MUST int repli_rollback_check_source(struct repl *repl, struct base_err *err);
 
 /* Returns a number that identifies the latest detection, or 0 if no rollback needs repair. */
 uint64_t repli_rollback_get_detection(const struct repl *repl);

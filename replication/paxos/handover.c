@@ -99,11 +99,13 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
         return;
     }
 
-    /* Safeguard NO_WAIT_FOR_CHECK: A leaving node answers the last request of a copy only after it
-     * has checked with every member that could prove a rollback. Once the node has left, its
-     * rollback can no longer be detected. A node that stays does not wait here. */
-    if (repli_is_leaving(repl) && repli_rollback_find_unchecked(repl) >= 0) {
-        repli_refuse(repl, in, BASE_E_BUSY, "this node is still checking for a rollback");
+    /* Safeguard NO_WAIT_FOR_CHECK: A source answers the last request of a copy only after it has
+     * checked with the members that could prove its rollback. A later detection would not make the
+     * new replica copy again. */
+    struct base_err err = {0};
+    const int rc = repli_rollback_check_source(repl, &err);
+    if (rc != BASE_OK) {
+        repli_refuse(repl, in, rc, err.text);
         return;
     }
 

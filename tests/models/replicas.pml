@@ -11,7 +11,7 @@
  * quorum must then have the record of that round, on which is_resolution_conclusive() relies.
  *
  * With LATE, a rollback is detected at any later time, and no copy is announced before that. The
- * code ensures this only if the node is being decommissioned (repli_paxos_handle_records()).
+ * code ensures this by asking the members that could prove one (repli_rollback_check_source()).
  *
  * Sets of nodes are bit masks. The metadata log is atomic, and a node learns of an entry as late as
  * it can. A request that a node had answered before its rollback has ended by the time of the

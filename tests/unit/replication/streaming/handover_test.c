@@ -493,6 +493,32 @@ TEST(a_decommission_awaits_the_observer_of_a_rollback)
     wt_end();
 }
 
+/* Nodes 0 and 2 have acknowledged the writes, node 2 has forgotten them, and only node 0 can prove
+ * that. Nodes 2 and 4 seem to be a quorum, but the new replicas must wait for node 0. If _i is 2,
+ * node 2 is its own source. If _i is 3, the wait ends because node 0 is removed. */
+TEST_LOOP(a_move_awaits_the_observer_of_a_rollback, 0, 4)
+{
+    static const char *const factors[][2] = {{"0", "3"}, {"3", "3"}, {"2", "0"}, {"0", "3"}};
+    start_cluster("3", "0");
+    write_without(1 << 2 | 1 << 4, BASE_CL_ONE);
+    roll_back_unnoticed(2, 0);
+    set_factors(factors[_i][0], factors[_i][1]);
+    cluster_run(&w, 300 * CLUSTER_S);
+
+    if (_i == 3)
+        change_member(RING_CHANGE_REMOVE, 0);
+    else
+        start_nodes(1 << 0);
+    await_moves();
+    for (int k = 0; _i < 3 && k < ROWS; k++) {
+        size_t owners[6];
+        for (size_t i = 0, count = wt_owners(1, k, owners); i < count; i++)
+            if (_i != 1 || owners[i] % 2)
+                ck_assert_str_eq(wt_get(owners[i], k, 1), k % 2 ? "" : "new");
+    }
+    wt_end();
+}
+
 /* The new replicas have read nodes 2 and 4, which seemed to be a quorum. If _i is 1, node 2 is down
  * again before it can refuse a request, so only gossip reports its rollback. */
 TEST_LOOP(a_late_detection_restarts_a_copy_by_rows, 0, 2)
