@@ -120,6 +120,7 @@ libreplication_la_SOURCES = \
 	replication/paxos/resolution.c \
 	replication/paxos/round.c \
 	replication/paxos/rows.c \
+	replication/paxos/scheduler.c \
 	replication/paxos/standing.c \
 	replication/paxos/standing.h \
 	replication/paxos/state_table.c \

@@ -1,6 +1,6 @@
-/* The requests of the Paxos acceptor, which request.c, acceptor.c and promise.c share. acceptor.c
- * lists the invariants. All functions must be called inside an event, and each may free the
- * request unless its comment says otherwise. */
+/* The requests of the Paxos acceptor, which request.c, acceptor.c, scheduler.c and promise.c share.
+ * acceptor.c lists the invariants. All functions must be called inside an event, and each may free
+ * the request unless its comment says otherwise. */
 #ifndef REPLICATION_PAXOS_ACCEPTOR_PRIVATE_H
 #define REPLICATION_PAXOS_ACCEPTOR_PRIVATE_H
 
@@ -11,7 +11,7 @@
  * may skip any or end in any. Only the first two waits of a PREPARE may recur, in either order. */
 enum repli_request_phase {
     REQUEST_NEW,
-    REQUEST_AWAITS_LEASE,       /* a PREPARE in repli_instance.waiting_prepares */
+    REQUEST_QUEUED,             /* a PREPARE in repli_progress.queue */
     REQUEST_AWAITS_RESERVATION, /* a PREPARE in repli_paxos.awaiting_reservation */
     REQUEST_READS_ROWS,         /* a PREPARE that has been decided reads the requested rows, */
     REQUEST_READS_SUMMARY,      /* then the data that its mutation would overwrite, */
@@ -46,10 +46,10 @@ struct repli_paxos_request {
     bool accept;           /* the verb is not PREPARE */
     /* These mirror REPLI_PREPARE_DEEP, _WAITS, _READS, _CONFIRM and _OWN_TRANSACTION. */
     bool deep, waits, has_reads, is_confirmation, is_own_transaction;
-    /* The arguments of REPLI_PREPARE_LEASE, or 0, and REPLI_PREPARE_HOLDS_LEASES. */
-    uint64_t lease_ns;
+    /* The arguments of REPLI_PREPARE_PRECEDENCE, or 0, and REPLI_PREPARE_HOLDS_OTHERS. */
+    uint64_t precedence_ns;
     enum repli_priority priority;
-    bool holds_leases;
+    bool holds_others;
     bool allows_digest; /* REPLI_PRIORITY_ALLOWS_DIGEST */
     uint8_t digest[MODEL_PAGE_DIGEST_LEN];
     /* PREPARE only: the encoded conditions or read commands, and the proposer's mutation. */
@@ -84,10 +84,75 @@ void repli_request_set_phase(struct repl *repl, struct repli_paxos_request *requ
  * model_conditions_check(). Never frees the request. */
 BASE_MUST int repli_request_decode(struct repl *repl, struct repli_paxos_request *request,
                                    struct base_err *err);
-/* Decides on a request that has just been decoded, or queues it (acceptor.c). */
-void repli_acceptor_handle_request(struct repl *repl, struct repli_paxos_request *request);
 /* Adds the requested rows to request->promise, and sends it (promise.c). */
 void repli_request_read_rows(struct repl *repl, struct repli_paxos_request *request);
+
+/* Safety (acceptor.c). */
+
+/* Returns the highest ballot that this acceptor has promised, or may have promised and
+ * forgotten. */
+static inline uint64_t repli_instance_get_promised(const struct repl *repl,
+                                                   const struct repli_instance *i)
+{
+    return i->promised > repl->paxos->floor ? i->promised : repl->paxos->floor;
+}
+/* Returns whether the local rows are inconclusive, because a value that may have been chosen is not
+ * written here, or because the value is a part of a transaction that is not yet complete in all its
+ * partitions. */
+static inline bool repli_instance_is_open(const struct repli_instance *i)
+{
+    return i->state == REPLI_VALUE_UNDECIDED || i->is_part;
+}
+static inline bool repli_instance_holds(const struct repli_instance *i, struct base_slice mutation)
+{
+    return i->accepted && base_slice_equal(i->mutation, mutation);
+}
+/* Decides on a request that has just been decoded, or queues it. */
+void repli_acceptor_handle_request(struct repl *repl, struct repli_paxos_request *request);
+/* Returns the reason why nothing may be promised in the partition now, or NULL if there is none. */
+const char *repli_acceptor_find_blocker(const struct repl *repl, const struct repli_instance *i);
+/* Promises the PREPARE's ballot, unless it is outdated or the scheduler intercepts it. */
+void repli_acceptor_try_promise(struct repl *repl, struct repli_paxos_request *request);
+/* Responds with the rows but no promise. The instance must not be open. */
+void repli_acceptor_return_rows(struct repl *repl, struct repli_paxos_request *request);
+/* Starts the sync of invariant 7 before a PREPARE needs it. */
+void repli_acceptor_sync_early(struct repl *repl, struct repli_instance *i);
+
+/* Progress (scheduler.c). Only the next three functions may free the request. */
+
+/* Releases the previous ballot of a PREPARE that has just arrived, and offers the PREPARE. */
+void repli_scheduler_begin_prepare(struct repl *repl, struct repli_paxos_request *request);
+/* Passes a PREPARE to repli_acceptor_try_promise(), unless it has expired. */
+void repli_scheduler_offer(struct repl *repl, struct repli_paxos_request *request);
+/* Returns false if the PREPARE, whose ballot is high enough, should get its promise now. Otherwise
+ * it queues or answers the PREPARE. It always does so while there is a blocker. */
+bool repli_scheduler_intercept(struct repl *repl, struct repli_paxos_request *request);
+/* Returns NOSPACE or OVERLOADED if a new request must be refused (rule 4 of scheduler.c). */
+BASE_MUST int repli_scheduler_admit(struct repl *repl, const struct repli_paxos_request *request,
+                                    struct base_err *err);
+/* The acceptor reports that it has promised a ballot, has promised a standing ballot, has synced an
+ * accepted value, and has marked that value as written. */
+void repli_scheduler_on_promised(struct repl *repl, const struct repli_paxos_request *request);
+void repli_scheduler_on_standing(struct repl *repl, const struct repli_paxos_request *request);
+void repli_scheduler_on_stored(struct repl *repl, const struct repli_paxos_request *request);
+void repli_scheduler_on_written(struct repl *repl, struct repli_instance *i);
+/* Records the result of an attempt to write the accepted value, for the report of a stall. */
+static inline void repli_scheduler_on_write_ended(struct repli_instance *i, int rc)
+{
+    i->progress.stage = REPLI_AWAITS_QUORUM;
+    i->progress.write_rc = rc;
+}
+/* Returns whether the lease of a standing ballot should be renewed (rule 3 of scheduler.c). */
+static inline bool repli_scheduler_allows_lease(const struct repli_instance *i)
+{
+    return !i->progress.queue;
+}
+/* Returns whether some proposer has precedence or is waiting for it. */
+static inline bool repli_scheduler_is_contended(const struct repl *repl,
+                                                const struct repli_instance *i)
+{
+    return i->progress.queue || repli_has_precedence(repl, i);
+}
 
 /* Each of these ends the request and frees it. A `reason` is only logged. */
 

@@ -86,7 +86,7 @@ static void finish_catch_up(struct repli_catch_up *c, int rc)
         (void)repli_instance_catch_up(repl, i); /* invariant 1 */
 
     repli_instance_resume_accepts(repl, i, waiting, rc);
-    repli_instance_grant_next_lease(repl, i, false);
+    repli_scheduler_serve(repl, i, false);
 }
 
 static void read_next_page(struct repl *repl, struct repli_timer *timer)

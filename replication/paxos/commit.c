@@ -29,9 +29,8 @@ static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
     const struct commit_write *c = BASE_CONTAINER(timer, struct commit_write, heartbeat);
     for (size_t i = 0; i < c->host_count; i++)
         repli_paxos_send_heartbeat(repl, c->hosts[i], c->ballot, &c->table_id, c->pkey,
-                                   REPLI_PAXOS_HEARTBEAT_LEASE_NS);
-    repli_timer_arm_after(repl, timer,
-                          REPLI_PAXOS_HEARTBEAT_LEASE_NS / REPLI_PAXOS_HEARTBEATS_PER_LEASE);
+                                   REPLI_PAXOS_HEARTBEAT_NS);
+    repli_timer_arm_after(repl, timer, REPLI_PAXOS_HEARTBEAT_NS / REPLI_PAXOS_HEARTBEAT_COUNT);
 }
 
 static void on_commit_synced(struct repl *repl, struct repli_sync *sync, int rc)

@@ -8,7 +8,7 @@
 #include "replication/core/sync.h"
 #include "replication/paxos/paxos_private.h"
 
-#define STALL_NS (2 * REPLI_PAXOS_LEASE_NS)
+#define STALL_NS (2 * REPLI_PRECEDENCE_NS)
 
 struct repli_contention_queue *repli_contention_queue_find(struct repl *repl,
                                                            const struct repli_round *r)
@@ -22,6 +22,8 @@ void repli_contention_queue_enter(struct repl *repl, struct repli_round *r,
     struct repli_contention_queue *queue = repli_contention_queue_find(repl, r);
     if (r->wake)
         return;
+
+    BASE_ASSERT(wake);
     if (TAILQ_EMPTY(&queue->rounds))
         queue->advanced_ns = repli_now(repl);
     TAILQ_INSERT_TAIL(&queue->rounds, r, queue_link);
@@ -53,6 +55,7 @@ void repli_contention_queue_leave(struct repl *repl, struct repli_round *r)
     if (!r->wake)
         return;
     struct repli_contention_queue *queue = repli_contention_queue_find(repl, r);
+    BASE_ASSERT(!TAILQ_EMPTY(&queue->rounds));
     const struct repli_round *next = TAILQ_NEXT(r, queue_link);
     if (r == TAILQ_FIRST(&queue->rounds) && next && next->wake != r->wake && !repl->closing)
         repli_timer_arm_after(repl, next->wake, 0);

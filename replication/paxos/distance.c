@@ -11,7 +11,7 @@
 
 /* Longer round trips count as this, and so does one that has not been measured yet. The lease of a
  * dead proposer thus lasts no longer than that of a paused transaction. */
-#define ROUND_TRIP_MAX_NS ((REPLI_PAXOS_PAUSE_NS - REPLI_PAXOS_LEASE_NS) / 2)
+#define ROUND_TRIP_MAX_NS ((REPLI_PAXOS_PAUSE_NS - REPLI_PRECEDENCE_NS) / 2)
 /* A request may wait for so many round trips beyond its timeout. A distant transaction occupies its
  * partitions for about four, and a distant LWT for about two. */
 #define GRACE_ROUND_TRIPS 20u

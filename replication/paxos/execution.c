@@ -206,7 +206,7 @@ static bool reserve_rows(struct repli_txn *t)
 }
 
 /* Sets the priority and the length of the leases that the next attempt asks for. */
-static void choose_leases(struct repli_txn *t, const struct model_transaction *spec)
+static void choose_precedence(struct repli_txn *t, const struct model_transaction *spec)
 {
     const size_t count = t->part_count + spec->read_count;
     const size_t requests =
@@ -214,7 +214,7 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
         t->size_units;
     const bool is_large = requests > SMALL_REQUESTS_MAX, is_late = t->attempts > ORDINARY_ATTEMPTS;
     t->priority = REPLI_PRIORITY_ORDINARY;
-    t->lease_ns = REPLI_PAXOS_LEASE_NS;
+    t->precedence_ns = REPLI_PRECEDENCE_NS;
 
     /* A transaction that has renewed promises retries in place too, or it would lose them. */
     t->retries_in_place = is_large || is_late || t->is_renewed;
@@ -222,10 +222,11 @@ static void choose_leases(struct repli_txn *t, const struct model_transaction *s
         t->priority = is_large ? REPLI_PRIORITY_LARGE : REPLI_PRIORITY_RETRIED;
 
     if (is_large || is_late)
-        t->lease_ns = REPLI_PAXOS_RECOVER_NS +
-                      repli_paxos_get_allowance_ns(requests < UNITS_MAX ? requests : UNITS_MAX);
-    if (spec->pauses && t->lease_ns < REPLI_PAXOS_PAUSE_NS)
-        t->lease_ns = REPLI_PAXOS_PAUSE_NS;
+        t->precedence_ns =
+            REPLI_PAXOS_RECOVER_NS +
+            repli_paxos_get_allowance_ns(requests < UNITS_MAX ? requests : UNITS_MAX);
+    if (spec->pauses && t->precedence_ns < REPLI_PAXOS_PAUSE_NS)
+        t->precedence_ns = REPLI_PAXOS_PAUSE_NS;
 }
 
 static void generate_id(struct repli_txn *t)
@@ -249,7 +250,7 @@ void repli_txn_begin_attempt(struct repli_txn *t)
         return;
 
     t->attempts++;
-    choose_leases(t, t->client->spec);
+    choose_precedence(t, t->client->spec);
     repli_txn_enter(t, PHASE_PREPARE);
 }
 
@@ -271,11 +272,11 @@ static void renew_promises(struct repli_txn *t)
 
 /* Returns whether half of some lease has passed. A proposal that finds a promise broken costs a
  * resolution, which in turn breaks the promises of the competitor. */
-static bool is_lease_half_over(const struct repli_txn *t)
+static bool is_precedence_half_over(const struct repli_txn *t)
 {
     for (size_t i = 0; i < t->part_count; i++)
         if (repli_now(t->repl) - t->parts[i].agreed_ns >
-            repli_paxos_scale(t->repl, t->lease_ns / 2))
+            repli_paxos_scale(t->repl, t->precedence_ns / 2))
             return true;
     return false;
 }
@@ -376,7 +377,7 @@ void repli_txn_on_promised(struct repli_txn *t)
         repli_txn_fail(t, BASE_E_NOMEM, "out of memory");
         return;
     }
-    if (needs_summaries || (!t->is_renewed && is_lease_half_over(t))) {
+    if (needs_summaries || (!t->is_renewed && is_precedence_half_over(t))) {
         renew_promises(t);
         return;
     }
@@ -420,7 +421,7 @@ void repli_txn_finish_reading(struct repli_txn *t)
 
     repli_txn_set_phase(t, PHASE_PAUSED);
     spec->hold = t->hold = base_random_u64(t->repl->ports.random) | 1;
-    repli_timer_arm_after(t->repl, &t->deadline, repli_paxos_scale(t->repl, t->lease_ns));
+    repli_timer_arm_after(t->repl, &t->deadline, repli_paxos_scale(t->repl, t->precedence_ns));
     repli_txn_respond(t, BASE_OK);
 }
 

@@ -7,8 +7,7 @@
 #include "model/schema/database.h"
 #include "model/type/key.h"
 #include "replication/gossip/gossip.h"
-#include "replication/gossip/rollback.h"
-#include "replication/paxos/paxos_private.h"
+#include "replication/paxos/acceptor_private.h"
 #include "replication/replication.h"
 #include "replication/write/write.h"
 #include "ring/members.h"
@@ -58,7 +57,7 @@ struct repli_instance *repli_instance_find_or_create(struct repl *repl,
     memcpy(i->pkey, pkey.data, pkey.len);
     i->promised = repli_instance_get_slot(repl, i)->promised;
     STAILQ_INIT(&i->waiting_accepts);
-    i->timer.fired = repli_instance_on_timer;
+    i->timer.fired = repli_scheduler_on_timer;
     base_hash_insert(&subsystem->instances, &i->by_key, hash_key(table_id, pkey));
     return i;
 }
@@ -82,8 +81,9 @@ void repli_instance_set_state(struct repl *repl, struct repli_instance *i,
     i->state = state;
 }
 
-void repli_instance_free(struct repl *repl, struct repli_instance *i)
+static void free_instance(struct repl *repl, struct repli_instance *i)
 {
+    BASE_ASSERT(!i->busy && !i->standing && !i->progress.queue);
     base_hash_remove(&repl->paxos->instances, &i->by_key);
     if (i->state == REPLI_VALUE_UNDECIDED)
         repli_instance_set_state(repl, i, REPLI_VALUE_NONE);
@@ -93,17 +93,39 @@ void repli_instance_free(struct repl *repl, struct repli_instance *i)
     free(i);
 }
 
+void repli_paxos_free_instances(struct repl *repl)
+{
+    struct repli_paxos *subsystem = repl->paxos;
+    for (struct base_hash_entry *at = base_hash_next(&subsystem->instances, NULL); at;) {
+        struct repli_instance *i = BASE_CONTAINER(at, struct repli_instance, by_key);
+        while (i->progress.queue) {
+            struct repli_paxos_request *request = i->progress.queue;
+            i->progress.queue = request->next;
+            repli_request_drop(repl, request);
+        }
+        for (struct repli_paxos_request *request; (request = STAILQ_FIRST(&i->waiting_accepts));) {
+            STAILQ_REMOVE_HEAD(&i->waiting_accepts, accept_link);
+            repli_request_drop(repl, request);
+        }
+        /* This may free other instances, so `at` advances afterwards. */
+        repli_paxos_resume_reads(repl, &i->reads);
+        at = base_hash_next(&subsystem->instances, at);
+        free_instance(repl, i);
+    }
+    base_hash_fini(&subsystem->instances);
+}
+
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *i)
 {
-    if (i->accepted || i->busy || i->waiting_prepares || i->reads || i->recovering || i->catch_up ||
-        i->is_done_unrecorded || i->lease_until_ns > repli_now(repl) ||
-        i->done_until_ns > repli_now(repl) || i->leader_until_ns > repli_now(repl) ||
-        i->followed_until_ns > repli_now(repl))
+    if (i->accepted || i->busy || i->progress.queue || i->reads || i->progress.is_recovering ||
+        i->catch_up || i->is_done_unrecorded || repli_has_precedence(repl, i) ||
+        i->progress.keep_until_ns > repli_now(repl) || i->lease.end_ns > repli_now(repl) ||
+        i->progress.followed_until_ns > repli_now(repl))
         return;
     uint64_t *promise = &repli_instance_get_slot(repl, i)->promised;
     if (*promise < i->promised)
         *promise = i->promised;
-    repli_instance_free(repl, i);
+    free_instance(repl, i);
 }
 
 bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *i)
@@ -128,68 +150,10 @@ void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **lis
     }
 }
 
-uint64_t repli_instance_get_leader_until(const struct repl *repl, const struct repli_instance *i)
+uint64_t repli_instance_get_lease_end(const struct repl *repl, const struct repli_instance *i)
 {
     const uint64_t unknown_ns = i->is_head ? repl->paxos->unknown_leases_until_ns : 0;
-    return unknown_ns > i->leader_until_ns ? unknown_ns : i->leader_until_ns;
-}
-
-void repli_instance_arm_timer(struct repl *repl, struct repli_instance *i)
-{
-    uint64_t due = i->accepted && !i->recovering ? i->recover_at_ns : UINT64_MAX;
-    if (i->lease_until_ns > repli_now(repl) && i->lease_until_ns < due)
-        due = i->lease_until_ns;
-    if (i->waiting_prepares && repli_instance_is_part(i) && i->fresh_until_ns > repli_now(repl) &&
-        i->fresh_until_ns < due)
-        due = i->fresh_until_ns;
-    if (i->done_until_ns > repli_now(repl) && i->done_until_ns < due)
-        due = i->done_until_ns;
-    const uint64_t leader_until_ns = repli_instance_get_leader_until(repl, i);
-    if (leader_until_ns > repli_now(repl) && leader_until_ns < due)
-        due = leader_until_ns;
-    if (i->followed_until_ns > repli_now(repl) && i->followed_until_ns < due)
-        due = i->followed_until_ns;
-
-    if (i->waiting_prepares && !i->recheck_ns && repli_rollback_is_checking(repl))
-        i->recheck_ns = repli_now(repl) + REPLI_CATCH_UP_POLL_NS;
-    if (i->recheck_ns && i->recheck_ns < due)
-        due = i->recheck_ns;
-
-    if (due == UINT64_MAX)
-        repli_timer_disarm(repl, &i->timer);
-    else
-        repli_timer_arm(repl, &i->timer, due);
-}
-
-void repli_paxos_record_accept_latency(struct repl *repl, uint64_t latency_ns)
-{
-    uint64_t *longest_ns = &repl->paxos->accept_latency_ns;
-    *longest_ns -= *longest_ns / 16;
-    if (*longest_ns < latency_ns)
-        *longest_ns = latency_ns < REPLI_PAXOS_RECOVER_NS ? latency_ns : REPLI_PAXOS_RECOVER_NS;
-}
-
-/* Returns the recovery delay plus a jitter that differs between replicas, so that their recovery
- * rounds do not compete. A running coordinator needs several syncs to finish, and a recovery would
- * take the next proposer's lease, so a slow disk or a load lengthens the delay. */
-static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repli_instance *i)
-{
-    uint64_t mixed =
-        (base_get_le64(repl->config.host_id.bytes) ^ i->accepted) * UINT64_C(0x9e3779b97f4a7c15);
-
-    /* A distant coordinator needs two more round trips to send DONE. No read waits meanwhile. */
-    return i->recovery_delay_ns + mixed % i->recovery_delay_ns +
-           4 * repl->paxos->accept_latency_ns +
-           repli_stretch_for_load(repl, 0, REPLI_PAXOS_RECOVER_MAX_NS / 4) +
-           (i->state == REPLI_VALUE_WRITTEN ? i->distant_lease_ns : 0);
-}
-
-void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *i,
-                                      uint64_t after_ns)
-{
-    const uint64_t max_ns = repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_MAX_NS);
-    i->recovery_delay_ns = after_ns < max_ns ? after_ns : max_ns;
-    i->recover_at_ns = repli_now(repl) + get_recovery_delay_ns(repl, i);
+    return unknown_ns > i->lease.end_ns ? unknown_ns : i->lease.end_ns;
 }
 
 bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t ballot,
@@ -205,47 +169,26 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
     const bool is_repeated = i->accepted && base_slice_equal(i->value_bytes, bytes);
     if (!is_repeated) {
         i->first_accepted_ns = repli_now(repl);
-        repl->paxos->busy_until_ns = repli_now(repl) + REPLI_PAXOS_RECOVER_NS;
         i->epoch = repl_epoch(repl);
-        i->progress = REPLI_AWAITS_QUORUM;
-        i->write_rc = BASE_OK;
     }
 
     const bool is_written = !value->has_changes || (is_repeated && i->state == REPLI_VALUE_WRITTEN);
     base_shared_release(i->value);
     i->value = value_buffer;
     i->value_bytes = bytes;
-    i->mutation_len = value->mutation.len;
-    i->is_in_series = i->accepted != 0;
+    i->mutation = base_slice(bytes.data, value->mutation.len);
+    i->is_part = value->transaction.len > 0;
+    i->transaction = value->id;
+    i->progress.is_in_series = i->accepted != 0;
     i->accepted = ballot;
     if (i->promised < ballot)
         i->promised = ballot;
-    i->is_overdue = false;
-
-    /* A large transaction gets more time before it is resolved. A part has only the number of
-     * partitions, but the length of the lease also reflects their bytes (choose_leases()). */
-    const uint64_t by_count =
-        value->partition_count ? repli_paxos_get_allowance_ns(value->partition_count) : 0;
-    const uint64_t by_lease =
-        value->partition_count && i->beating != ballot && i->lease_ns > REPLI_PAXOS_PAUSE_NS
-            ? (i->lease_ns - REPLI_PAXOS_RECOVER_NS) / 2
-            : 0;
-    i->allowance_ns = repli_paxos_scale(repl, by_count > by_lease ? by_count : by_lease);
-    i->fresh_until_ns =
-        repli_now(repl) + repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS) + i->allowance_ns;
 
     repli_instance_set_state(repl, i, is_written ? REPLI_VALUE_WRITTEN : REPLI_VALUE_UNDECIDED);
-
-    /* Between data centres, a recovery may need longer than the initial delay. */
-    repli_instance_schedule_recovery(repl, i,
-                                     is_repeated && repl->has_several_dcs
-                                         ? i->recovery_delay_ns
-                                         : repli_paxos_scale(repl, REPLI_PAXOS_RECOVER_NS));
-    i->recover_at_ns += i->allowance_ns;
-
+    repli_scheduler_on_accepted(repl, i, value, is_repeated);
     if (is_written)
         repli_paxos_resume_reads(repl, &i->reads);
 
-    repli_instance_arm_timer(repl, i);
+    repli_scheduler_arm_timer(repl, i);
     return true;
 }

@@ -34,6 +34,8 @@ static bool queue_waiter(struct repli_paxos *subsystem, struct repli_instance *i
 {
     if (subsystem->loaded && !i)
         return false;
+
+    BASE_ASSERT(!subsystem->loaded || i->state == REPLI_VALUE_UNDECIDED);
     struct repli_paxos_waiter **queue =
         subsystem->loaded ? &i->reads : &subsystem->reads_awaiting_load;
     wait->next = *queue;
@@ -105,8 +107,8 @@ static uint64_t get_outdated_lease_end(const struct repl *repl)
 
     uint64_t end_ns = repl->paxos->forgotten_leases_until_ns;
     BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
-        if (i->standing_epoch < repl_epoch(repl) && i->leader_until_ns > end_ns)
-            end_ns = i->leader_until_ns;
+        if (i->lease.epoch < repl_epoch(repl) && i->lease.end_ns > end_ns)
+            end_ns = i->lease.end_ns;
     return end_ns;
 }
 
@@ -116,11 +118,11 @@ static struct base_slice find_continuation(const struct repl *repl, struct base_
     enum { HEADER_LEN_MAX = 512, SAMPLE_LEN = 64 };
     BASE_HASH_FOREACH (const struct repli_instance, i, &repl->paxos->instances, by_key)
         for (size_t at = 0;
-             i->mutation_len > piece.len && at < HEADER_LEN_MAX && at + SAMPLE_LEN <= piece.len;
+             i->mutation.len > piece.len && at < HEADER_LEN_MAX && at + SAMPLE_LEN <= piece.len;
              at++)
             if (memcmp(piece.data + at, i->value_bytes.data, SAMPLE_LEN) == 0)
                 return base_slice(i->value_bytes.data + piece.len - at,
-                                  i->mutation_len - (piece.len - at));
+                                  i->mutation.len - (piece.len - at));
     return BASE_SLICE_LIT("");
 }
 
@@ -178,7 +180,7 @@ static int paxos_open(struct repl *repl, struct base_err *err)
     return BASE_OK;
 }
 
-/* Leases of standing ballots that may exist without this acceptor's knowledge (invariant 9 of
+/* Leases of standing ballots that may exist without this acceptor's knowledge (invariant 8 of
  * acceptor.c). A lease is "long" if it exceeds MODEL_DB_LEASE_NS, which needs several data centres.
  * A "head" is the row of a replicated database on which its leader holds the standing ballot. */
 
@@ -283,10 +285,10 @@ static void paxos_on_epoch(struct repl *repl)
     subsystem->placement_epoch = repl->ring->placement_epoch;
 
     BASE_HASH_FOREACH (const struct repli_instance, i, &subsystem->instances, by_key) {
-        if (i->leader_until_ns > repli_now(repl) &&
+        if (i->lease.end_ns > repli_now(repl) &&
             !model_schema_table_by_id(repl->schema, i->table_id)) {
             extend(&subsystem->unknown_leases_until_ns, now_ns + MODEL_DB_LEASE_NS);
-            extend(&subsystem->unknown_leases_until_ns, i->leader_until_ns);
+            extend(&subsystem->unknown_leases_until_ns, i->lease.end_ns);
         }
     }
 }
@@ -300,9 +302,9 @@ static void paxos_on_alive(struct repl *repl, struct base_uuid host_id)
 
     for (struct repli_instance *i = LIST_FIRST(&repl->paxos->undecided); i;
          i = LIST_NEXT(i, undecided_link)) {
-        if (i->recovery_delay_ns > delay_ns) {
-            repli_instance_schedule_recovery(repl, i, delay_ns);
-            repli_instance_arm_timer(repl, i);
+        if (i->progress.recovery_delay_ns > delay_ns) {
+            repli_scheduler_plan_recovery(repl, i, delay_ns);
+            repli_scheduler_arm_timer(repl, i);
         }
     }
 }
@@ -324,16 +326,16 @@ bool repl_finish_commits(struct repl *repl)
 /* Returns why a value is still undecided here, as a label for the metric. */
 static const char *explain_stall(const struct repli_instance *i)
 {
-    if (i->write_rc == BASE_E_NOSPACE) /* no soft limit refuses an accepted value */
+    if (i->progress.write_rc == BASE_E_NOSPACE) /* no soft limit refuses an accepted value */
         return "the disk is full";
-    if (i->write_rc == BASE_E_UNAVAILABLE)
+    if (i->progress.write_rc == BASE_E_UNAVAILABLE)
         return "the local data is corrupt or outdated";
-    if (i->write_rc != BASE_OK)
-        return base_err_describe(i->write_rc);
+    if (i->progress.write_rc != BASE_OK)
+        return base_err_describe(i->progress.write_rc);
 
-    return i->progress == REPLI_UPDATES_VIEWS  ? "its view updates are being written"
-           : i->progress == REPLI_AWAITS_STORE ? "its write waits for the store"
-                                               : "no majority has decided it";
+    return i->progress.stage == REPLI_UPDATES_VIEWS  ? "its view updates are being written"
+           : i->progress.stage == REPLI_AWAITS_STORE ? "its write waits for the store"
+                                                     : "no majority has decided it";
 }
 
 static void report_stalls(const struct repl *repl, struct base_degraded *report)

@@ -6,7 +6,11 @@
  *
  * A ballot is a single number: microseconds since 1970, or one more than the highest ballot seen.
  * Higher ballots are later, and 0 means none. An acceptor promises each number only once, so at
- * most one of the proposers that use the same number gets a majority. */
+ * most one of the proposers that use the same number gets a majority.
+ *
+ * Two periods must not be confused. A promise gives its proposer "precedence", during which other
+ * proposers wait. It only reduces contention. A standing ballot has a "lease", on which the safety
+ * of its leader's reads depends. */
 #ifndef REPLICATION_PAXOS_PAXOS_PRIVATE_H
 #define REPLICATION_PAXOS_PAXOS_PRIVATE_H
 
@@ -32,14 +36,14 @@ struct repli_vote;
 /* The lease is how long other proposers wait for the holder of a promise. The other two are the
  * initial and the maximum base delay after which an acceptor starts a recovery round for a value
  * that it has accepted. */
-#define REPLI_PAXOS_LEASE_NS (UINT64_C(100) * 1000000u)
+#define REPLI_PRECEDENCE_NS (UINT64_C(100) * 1000000u)
 #define REPLI_PAXOS_RECOVER_NS (UINT64_C(400) * 1000000u)
 #define REPLI_PAXOS_RECOVER_MAX_NS (UINT64_C(10) * 1000000000u)
 /* The least lease of a transaction that may pause. */
 #define REPLI_PAXOS_PAUSE_NS UINT64_C(1000000000)
 /* A heartbeat renews a lease for this long. A proposer sends several in that time. */
-#define REPLI_PAXOS_HEARTBEAT_LEASE_NS UINT64_C(1000000000)
-#define REPLI_PAXOS_HEARTBEATS_PER_LEASE 4u
+#define REPLI_PAXOS_HEARTBEAT_NS UINT64_C(1000000000)
+#define REPLI_PAXOS_HEARTBEAT_COUNT 4u
 #define REPLI_PAXOS_RECOVERIES_MAX 256u /* no recovery round starts beside this many proposals */
 
 /* Logs one step of a partition's consensus at the level TRACE. The line has the first digits of the
@@ -82,7 +86,7 @@ static inline uint64_t repli_paxos_get_allowance_ns(size_t count)
 }
 
 /* The priority of a lease. A transaction that holds leases in other partitions waits only for lower
- * priorities (REPLI_PREPARE_HOLDS_LEASES), which prevents deadlock as the wait-die scheme does. */
+ * priorities (REPLI_PREPARE_HOLDS_OTHERS), which prevents deadlock as the wait-die scheme does. */
 enum repli_priority {
     REPLI_PRIORITY_ORDINARY,
     REPLI_PRIORITY_RETRIED, /* a transaction of several partitions that has failed repeatedly */
@@ -153,70 +157,82 @@ enum repli_value_state {
     REPLI_VALUE_PRUNED,    /* there is no value, and the last one was written */
 };
 
-/* The acceptor's in-memory state for one partition. It is freed when only the promised ballot
- * remains, which then moves to repli_paxos.promises. */
-struct repli_instance {
-    struct base_hash_entry by_key;
-    enum repli_value_state state;              /* see repli_instance_set_state() */
-    LIST_ENTRY(repli_instance) undecided_link; /* in repli_paxos.undecided while UNDECIDED */
-    uint64_t undecided_ns; /* reads that began before this monotonic time need not wait */
-    /* What an undecided value waits for, and the result of the last attempt to write it here. */
-    enum { REPLI_AWAITS_QUORUM, REPLI_AWAITS_STORE, REPLI_UPDATES_VIEWS } progress;
-    int write_rc;
-    /* The highest promised ballot, and the monotonic time at which its lease ends. */
-    uint64_t promised, lease_until_ns;
-    enum repli_priority lease_priority;
+/* The part of an instance that decides only when things happen. scheduler.c maintains it, and Paxos
+ * is safe whatever it holds. All times are monotonic. */
+struct repli_progress {
+    /* The precedence of the promised ballot: its end, the length that its PREPARE requested (or 0),
+     * and its priority. */
+    uint64_t precedence_end_ns, precedence_ns;
+    enum repli_priority priority;
+    /* With several data centres, the longest precedence that was requested, up to
+     * REPLI_PAXOS_PAUSE_NS. It shows how far away the proposers are, even if they got their
+     * promises elsewhere. */
+    uint64_t distant_ns;
     uint64_t beating;  /* the last ballot with a heartbeat or a distant deep PREPARE, or 0 */
     uint64_t admitted; /* the last promised ballot whose value is accepted despite limits */
-    bool is_claimed;   /* a lightweight transaction without Paxos is using the partition */
+
+    struct repli_paxos_request *queue; /* the waiting PREPAREs, in ascending ballot order */
+    uint64_t recheck_ns;               /* when they next poll repli_rollback_is_checking(), or 0 */
     /* A ring buffer of recent ballots that their proposers abandoned before the PREPARE arrived,
      * and the number ever added to it. */
     uint64_t abandoned_ballots[16], abandoned_count;
-    uint64_t accepted;         /* ballot, or 0 if none */
-    struct base_shared *value; /* holds the accepted value */
-    struct base_slice value_bytes;
-    /* The length of the mutation at the start of `value_bytes`. A proposal id or the description of
-     * a transaction may follow it. */
-    size_t mutation_len;
-    uint64_t epoch; /* the epoch in which this value was first accepted */
-    /* The monotonic time at which this value was first accepted, or 0 if it was loaded from
-     * disk. */
-    uint64_t first_accepted_ns;
-    /* The last done ballot, and the monotonic time until which it and `abandoned_ballots` keep the
-     * instance allocated. */
-    uint64_t done, done_until_ns;
-    bool is_done_unrecorded; /* storing `done` has failed, and the timer will try again */
-    bool is_in_series;       /* the value has replaced one whose DONE had not arrived yet */
-    uint64_t synced;         /* a ballot whose value is known to be written durably */
-    unsigned busy;           /* references held by operations in progress */
-    /* The monotonic time of the next recovery round, and the delay before jitter that led to it. */
+    uint64_t keep_until_ns; /* they and the done ballot keep the instance allocated until then */
+
+    /* The time of the next recovery round, and the delay before jitter that led to it. */
     uint64_t recover_at_ns, recovery_delay_ns;
-    /* Until this monotonic time, other nodes leave a part to the coordinator of its transaction and
-     * do not try to resolve it. */
-    uint64_t fresh_until_ns;
-    uint64_t allowance_ns; /* extra time for a part's transaction; 0 for one small part */
-    uint64_t lease_ns;     /* the length that the latest promised PREPARE requested, or 0 */
-    /* With several data centres, the longest lease that was requested, up to REPLI_PAXOS_PAUSE_NS.
-     * It shows how far away the proposers are, even if they got their promises elsewhere. */
-    uint64_t distant_lease_ns;
-    bool recovering; /* a recovery round that this acceptor started is running */
-    bool is_overdue; /* the value concerns no other partition, and its recovery was attempted */
-    struct repli_paxos_request *waiting_prepares; /* waiting PREPAREs, in ascending ballot order */
-    uint64_t recheck_ns;              /* when they next poll repli_rollback_is_checking(), or 0 */
-    struct repli_paxos_waiter *reads; /* reads that wait for the undecided value */
-    /* An ACCEPT that would replace the undecided value, and then all later ACCEPTs in order. */
+    uint64_t fresh_until_ns; /* until then, resolvers leave a part to its own coordinator */
+    uint64_t allowance_ns;   /* extra time for a part's transaction; 0 for one small part */
+    bool is_recovering;      /* a recovery round that this acceptor started is running */
+    bool is_overdue;   /* the value concerns no other partition, and its recovery was attempted */
+    bool is_in_series; /* the value has replaced one whose DONE had not arrived yet */
+    /* What an undecided value waits for, and the result of the last attempt to write it here. */
+    enum { REPLI_AWAITS_QUORUM, REPLI_AWAITS_STORE, REPLI_UPDATES_VIEWS } stage;
+    int write_rc;
+
+    struct base_uuid leader;    /* the member that last used a standing ballot */
+    uint64_t followed_until_ns; /* with several data centres, `leader` is remembered until then */
+};
+
+/* The acceptor's in-memory state for one partition. Safety depends on all of it but `progress`. The
+ * instance is freed when only the promised ballot remains, which then moves to
+ * repli_paxos.promises. */
+struct repli_instance {
+    uint64_t promised, accepted, done; /* the highest ballot of each kind, or 0 */
+    uint64_t synced;                   /* a ballot whose value is known to be written durably */
+    bool is_done_unrecorded;           /* storing `done` has failed, and the timer will try again */
+    bool is_claimed; /* a lightweight transaction without Paxos is using the partition */
+
+    /* The accepted value. `value` holds `value_bytes`, which begins with `mutation`. */
+    enum repli_value_state state; /* see repli_instance_set_state() */
+    struct base_shared *value;
+    struct base_slice value_bytes, mutation;
+    bool is_part;                 /* the value belongs to a transaction, */
+    struct base_uuid transaction; /* which has this id; otherwise zeros */
+    /* The epoch and the monotonic time at which the value was first accepted. The time is 0 if the
+     * value was loaded from disk. */
+    uint64_t epoch, first_accepted_ns;
+
+    /* What waits while the value is undecided. */
+    LIST_ENTRY(repli_instance) undecided_link; /* in repli_paxos.undecided */
+    uint64_t undecided_ns; /* reads that began before this monotonic time need not wait */
+    struct repli_paxos_waiter *reads;
+    /* An ACCEPT that would replace the value, and then all later ACCEPTs in order. */
     STAILQ_HEAD(, repli_paxos_request) waiting_accepts;
     struct repli_catch_up *catch_up; /* or NULL */
 
     /* Multi-Paxos (standing.h), which only the head row of a replicated database uses. */
     bool is_head;
-    struct base_uuid leader; /* the member that last used a standing ballot */
-    /* That ballot, the epoch of its lease, and the monotonic time at which the lease ends. */
-    uint64_t standing_ballot, standing_epoch, leader_until_ns;
-    uint64_t followed_until_ns; /* with several data centres, `leader` is remembered until then */
-    uint64_t chained;           /* the ballot of the latest CHAIN that has been synced */
+    struct {
+        uint64_t ballot, epoch; /* the last standing ballot, and the epoch of its lease */
+        uint64_t end_ns;        /* a monotonic time */
+    } lease;
+    uint64_t chained;                /* the ballot of the latest CHAIN that has been synced */
     struct repli_standing *standing; /* this node's own, or NULL */
-    struct repli_timer timer;
+
+    struct repli_progress progress;
+    struct repli_timer timer; /* see repli_scheduler_arm_timer() */
+    unsigned busy;            /* references held by operations in progress */
+    struct base_hash_entry by_key;
     struct base_uuid table_id;
     size_t pkey_len;
     uint8_t pkey[];
@@ -307,7 +323,7 @@ enum {
     /* The request has length-prefixed read commands (model/page/command.h), not
      * conditions. */
     REPLI_PREPARE_READS = 0x04,
-    /* Only check whether the promise for this ballot still stands. With REPLI_PREPARE_LEASE, a
+    /* Only check whether the promise for this ballot still stands. With REPLI_PREPARE_PRECEDENCE, a
      * promise that stands is given again, with a new lease and the requested rows. */
     REPLI_PREPARE_CONFIRM = 0x08,
     /* An le64 timestamp follows the flags. The promise is to carry a summary of the data since then
@@ -320,12 +336,12 @@ enum {
     REPLI_PREPARE_OWN_TRANSACTION = 0x20,
     /* The length of the lease in milliseconds (varint) and its priority (u8) follow the
      * timestamp. */
-    REPLI_PREPARE_LEASE = 0x40,
+    REPLI_PREPARE_PRECEDENCE = 0x40,
     /* The transaction has raised its ballot in this partition while it holds leases in others.
      * Waiting for a transaction that does the same could deadlock. Behind a priority that is at
      * least its own, the request is therefore answered at once, without a promise and without
      * rows. */
-    REPLI_PREPARE_HOLDS_LEASES = 0x80,
+    REPLI_PREPARE_HOLDS_OTHERS = 0x80,
 };
 /* The proposer adds this to the priority for acceptors in other data centres. They then send a
  * digest in place of a large page. */
@@ -417,55 +433,19 @@ static inline struct base_slice repli_instance_pkey(const struct repli_instance 
 BASE_MUST bool repli_instance_accept(struct repl *repl, struct repli_instance *instance,
                                      uint64_t ballot, struct base_shared *shared,
                                      struct base_slice bytes, const struct repli_value *value);
-/* Returns whether the accepted value is a part of a multi-partition transaction. */
-static inline bool repli_instance_is_part(const struct repli_instance *instance)
-{
-    return instance->mutation_len + REPLI_LEASED_ID_LEN < instance->value_bytes.len;
-}
-/* Returns the id of the transaction whose part the instance holds, or zeros. */
-static inline struct base_uuid repli_instance_get_transaction(const struct repli_instance *i)
-{
-    struct base_uuid id = {0};
-    if (repli_instance_is_part(i))
-        memcpy(id.bytes, i->value_bytes.data + i->mutation_len, sizeof id.bytes);
-    return id;
-}
 /* Returns whether the accepted value belongs to the transaction `id`. */
 static inline bool repli_instance_is_part_of(const struct repli_instance *i, struct base_uuid id)
 {
-    return repli_instance_is_part(i) && base_uuid_equal(repli_instance_get_transaction(i), id);
+    return i->is_part && base_uuid_equal(i->transaction, id);
 }
 /* Returns whether the instance holds a value that may have been accepted before range ownership
  * last changed. A value loaded from disk counts, because its epoch is not stored. */
 bool repli_instance_predates_ring_change(const struct repl *repl,
                                          const struct repli_instance *instance);
 /* Returns the monotonic time until which the lease of a standing ballot forbids any promise. */
-uint64_t repli_instance_get_leader_until(const struct repl *repl, const struct repli_instance *i);
-/* Arms the instance's timer for its next deadline, or disarms it if there is none. */
-void repli_instance_arm_timer(struct repl *repl, struct repli_instance *instance);
-void repli_instance_on_timer(struct repl *repl, struct repli_timer *timer); /* timer callback */
-/* Notes how long this acceptor took to store a value. */
-void repli_paxos_record_accept_latency(struct repl *repl, uint64_t latency_ns);
-/* Sets the time of the next recovery round to between one and two times `after_ns` from now, plus
- * the time of a few syncs. `after_ns` is capped at REPLI_PAXOS_RECOVER_MAX_NS. Does not arm the
- * timer. */
-void repli_instance_schedule_recovery(struct repl *repl, struct repli_instance *instance,
-                                      uint64_t after_ns);
+uint64_t repli_instance_get_lease_end(const struct repl *repl, const struct repli_instance *i);
 /* Empties a list of waiting reads, such as an instance's `reads`, and resumes each. */
 void repli_paxos_resume_reads(struct repl *repl, struct repli_paxos_waiter **list);
-/* Records that the proposer has abandoned `ballot`. Ends its lease, rejects its waiting PREPARE, or
- * arranges to reject a PREPARE that is still in flight (acceptor.c). */
-void repli_instance_abandon_ballot(struct repl *repl, struct repli_instance *instance,
-                                   uint64_t ballot);
-/* Handles a heartbeat, with which the proposer of `ballot` asks to be left alone for `ns` more.
- * With `is_for_all` it also covers the other instances that have this ballot, or a part of the same
- * transaction. May free any of them. */
-void repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *instance,
-                                 uint64_t ballot, uint64_t ns, bool is_for_all);
-/* Grants the promise to the next eligible waiting PREPARE. After a write (`changed`), the others
- * receive the current rows. May free the instance. */
-void repli_instance_grant_next_lease(struct repl *repl, struct repli_instance *instance,
-                                     bool changed);
 /* Handles the waiting ACCEPTs, up to the first that would still replace an undecided value. If a
  * catch-up has just ended, `ballot` is that of the ACCEPT that it served and `rc` is its result.
  * Otherwise both are 0. Does not free the instance. */
@@ -479,14 +459,44 @@ uint64_t repli_instance_get_waiting_ballot(const struct repli_instance *instance
 bool repli_instance_catch_up(struct repl *repl, struct repli_instance *instance);
 /* Frees the instance's catch-up, if any. It must have no store operation pending. */
 void repli_instance_stop_catch_up(struct repl *repl, struct repli_instance *instance);
-void repli_instance_free(struct repl *repl, struct repli_instance *instance);
 /* Changes the state of the value, and keeps repli_paxos.undecided in step. When the state is no
  * longer UNDECIDED, the caller must resume the instance's `reads`. */
 void repli_instance_set_state(struct repl *repl, struct repli_instance *instance,
                               enum repli_value_state state);
+
+/* The acceptor's scheduler (scheduler.c). Safety depends on none of these functions. */
+
+/* Returns whether the promised ballot still has precedence. */
+static inline bool repli_has_precedence(const struct repl *repl, const struct repli_instance *i)
+{
+    return i->progress.precedence_end_ns > repli_now(repl);
+}
+/* Offers the waiting ACCEPTs and PREPAREs to the acceptor, until one gets precedence. After a write
+ * (`changed`), the other PREPAREs receive the current rows. May free the instance. */
+void repli_scheduler_serve(struct repl *repl, struct repli_instance *instance, bool changed);
+/* Records that the proposer has abandoned `ballot`. Ends its precedence, rejects its waiting
+ * PREPARE, or arranges to reject a PREPARE that is still in flight. */
+void repli_scheduler_abandon(struct repl *repl, struct repli_instance *instance, uint64_t ballot);
+/* Handles a heartbeat, with which the proposer of `ballot` asks to be left alone for `ns` more.
+ * With `is_for_all` it also covers the other instances that have this ballot, or a part of the same
+ * transaction. May free any of them. */
+void repli_scheduler_on_heartbeat(struct repl *repl, struct repli_instance *instance,
+                                  uint64_t ballot, uint64_t ns, bool is_for_all);
+/* Plans the recovery of a value that the instance has just accepted. `is_repeated` means that it
+ * held the same value before. Does not arm the timer. */
+void repli_scheduler_on_accepted(struct repl *repl, struct repli_instance *instance,
+                                 const struct repli_value *value, bool is_repeated);
+/* Sets the time of the next recovery round to between one and two times `after_ns` from now, plus
+ * the time of a few syncs. `after_ns` is capped at REPLI_PAXOS_RECOVER_MAX_NS. Does not arm the
+ * timer. */
+void repli_scheduler_plan_recovery(struct repl *repl, struct repli_instance *instance,
+                                   uint64_t after_ns);
 /* Reports that a recovery round started by repli_paxos_recover_partition() has ended. */
-void repli_instance_on_recovery_done(struct repl *repl, const struct base_uuid *table_id,
-                                     struct base_slice pkey);
+void repli_scheduler_on_recovery_done(struct repl *repl, const struct base_uuid *table_id,
+                                      struct base_slice pkey);
+/* Arms the instance's timer for its next deadline, or disarms it if there is none. */
+void repli_scheduler_arm_timer(struct repl *repl, struct repli_instance *instance);
+void repli_scheduler_on_timer(struct repl *repl, struct repli_timer *timer); /* its callback */
 
 /* State on disk (state_table.c). */
 
@@ -595,9 +605,9 @@ struct repli_round {
     /* Set by the initiator of the round: */
     struct base_uuid table_id;
     struct base_slice pkey;
-    uint64_t deadline_ns; /* the round postpones it while the pieces of a large message arrive */
-    int64_t since_us;     /* for REPLI_PREPARE_SUMMARY */
-    uint64_t lease_ns;    /* for REPLI_PREPARE_LEASE, as is `priority` */
+    uint64_t deadline_ns;   /* the round postpones it while the pieces of a large message arrive */
+    int64_t since_us;       /* for REPLI_PREPARE_SUMMARY */
+    uint64_t precedence_ns; /* for REPLI_PREPARE_PRECEDENCE, as is `priority` */
     enum repli_priority priority;
     bool has_client; /* the round does more than complete an earlier value */
     /* The reservation to which responses with rows are charged, or NULL. */

@@ -221,6 +221,9 @@ static void on_read_done(struct repl_store_op *op)
 
 void repli_request_read_rows(struct repl *repl, struct repli_paxos_request *request)
 {
+    BASE_ASSERT(request->promise.agreed != request->promise.rows_only);
+    BASE_ASSERT(!request->promise.agreed || request->instance->promised == request->ballot);
+
     repli_request_set_phase(repl, request, REQUEST_READS_ROWS,
                             request->promise.agreed ? "the ballot is promised"
                                                     : "the lease is taken");

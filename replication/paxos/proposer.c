@@ -186,7 +186,7 @@ static void end_proposal(struct repl *repl, struct repli_proposal *p, int rc)
 
     respond_to_client(repl, p, rc);
     if (p->is_recovery)
-        repli_instance_on_recovery_done(repl, &p->round.table_id, p->round.pkey);
+        repli_scheduler_on_recovery_done(repl, &p->round.table_id, p->round.pkey);
     proposal_free(repl, p);
 }
 
@@ -246,9 +246,8 @@ static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
     if (!is_counting_votes(p))
         return;
 
-    repli_round_send_heartbeats(repl, &p->round, REPLI_PAXOS_HEARTBEAT_LEASE_NS);
-    repli_timer_arm_after(repl, timer,
-                          REPLI_PAXOS_HEARTBEAT_LEASE_NS / REPLI_PAXOS_HEARTBEATS_PER_LEASE);
+    repli_round_send_heartbeats(repl, &p->round, REPLI_PAXOS_HEARTBEAT_NS);
+    repli_timer_arm_after(repl, timer, REPLI_PAXOS_HEARTBEAT_NS / REPLI_PAXOS_HEARTBEAT_COUNT);
 }
 
 static void on_retry(struct repl *repl, struct repli_timer *timer)
@@ -847,7 +846,7 @@ static void check_local_promise(struct repl *repl, struct repli_proposal *p)
         release_promises(repl, p);
         schedule_retry(repl, p, RETRY_NS);
     } else if (p->must_renew) {
-        send_prepare(repl, p, REPLI_PREPARE_CONFIRM | REPLI_PREPARE_LEASE);
+        send_prepare(repl, p, REPLI_PREPARE_CONFIRM | REPLI_PREPARE_PRECEDENCE);
     } else if (own != REPLI_VOTE_REQUESTED) {
         majority_promised(repl, p);
     }
@@ -1079,7 +1078,7 @@ bool repli_paxos_recover_partition(struct repl *repl, const struct base_uuid *ta
     }
 
     const struct repli_instance *i = repli_instance_find(repl, table_id, pkey);
-    p->transaction = i ? repli_instance_get_transaction(i) : (struct base_uuid){0};
+    p->transaction = i ? i->transaction : (struct base_uuid){0};
     p->is_recovery = true;
     p->round.deadline_ns = p->started_ns + repl->config.conditional_timeout_ns;
     repli_timer_arm(repl, &p->deadline, p->round.deadline_ns);

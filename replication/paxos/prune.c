@@ -161,6 +161,7 @@ struct prune_write {
 
 static void prune_write_free(struct repl *repl, struct prune_write *prune_write)
 {
+    BASE_ASSERT(repl->paxos->older_prune_writes >= prune_write->predates_ring_change);
     repl->paxos->older_prune_writes -= prune_write->predates_ring_change;
     base_buf_fini(&prune_write->group);
     base_buf_fini(&prune_write->deferred_entries);
@@ -174,11 +175,12 @@ static void finish_prune_write(struct repl_store_op *op)
     struct prune_write *prune_write = BASE_CONTAINER(op, struct prune_write, store_op);
     for (size_t n = 0; n < prune_write->instance_count; n++) {
         struct repli_instance *i = prune_write->instances[n];
+        BASE_ASSERT(i->busy > 0 && i->done > 0);
         i->busy--;
         if (op->rc != BASE_OK) {
             i->is_done_unrecorded = true;
-            i->done_until_ns = repli_now(op->repl) + DONE_CACHE_NS;
-            repli_instance_arm_timer(op->repl, i);
+            i->progress.keep_until_ns = repli_now(op->repl) + DONE_CACHE_NS;
+            repli_scheduler_arm_timer(op->repl, i);
         }
         repli_instance_free_if_idle(op->repl, i);
     }
@@ -206,7 +208,8 @@ static bool is_unwritten_here(struct repl *repl, const struct repli_instance *i,
 static int add_missing_write(struct prune_write *prune_write, const struct repli_instance *i,
                              struct base_slice entry)
 {
-    BASE_TRY(base_buf_put(&prune_write->group, i->value_bytes.data, i->mutation_len));
+    BASE_ASSERT(i->state == REPLI_VALUE_UNDECIDED && i->mutation.len > 0);
+    BASE_TRY(base_buf_put_slice(&prune_write->group, i->mutation));
     BASE_TRY(base_buf_put_slice(&prune_write->deferred_entries, entry));
     prune_write->store_op.mutation_count++;
     return BASE_OK;
@@ -236,6 +239,7 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
                      const struct base_uuid *table_id, struct base_slice pkey, uint64_t ballot,
                      enum round_end end)
 {
+    BASE_ASSERT(end <= END_DROPPED);
     const bool written = end == END_WRITTEN;
     struct repli_instance *i = repli_instance_find_or_create(repl, table_id, pkey);
 
@@ -262,16 +266,17 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
         return BASE_OK;
 
     i->busy++;
-    repli_instance_abandon_ballot(repl, i, ballot);
+    repli_scheduler_abandon(repl, i, ballot);
     if (written && i->done < ballot) {
         i->done = ballot;
-        i->done_until_ns = (repli_now(repl) + DONE_CACHE_NS) | (DONE_CACHE_STEP_NS - 1);
+        i->progress.keep_until_ns = (repli_now(repl) + DONE_CACHE_NS) | (DONE_CACHE_STEP_NS - 1);
     }
 
     if (must_catch_up)
         (void)repli_instance_catch_up(repl, i); /* Otherwise a recovery round repeats the DONE. */
 
     if (prunes && i->accepted && i->accepted <= ballot) {
+        BASE_ASSERT(i->state == REPLI_VALUE_UNDECIDED || i->state == REPLI_VALUE_WRITTEN);
         if (!prune_write->predates_ring_change && repli_instance_predates_ring_change(repl, i)) {
             prune_write->predates_ring_change = true;
             repl->paxos->older_prune_writes++;
@@ -280,14 +285,15 @@ static int end_round(struct repl *repl, struct prune_write *prune_write,
             repl, i, i->state == REPLI_VALUE_WRITTEN ? REPLI_VALUE_PRUNED : REPLI_VALUE_NONE);
         base_shared_release(i->value);
         i->value = NULL;
-        i->value_bytes = (struct base_slice){0};
-        i->mutation_len = 0;
+        i->value_bytes = i->mutation = (struct base_slice){0};
+        i->is_part = false;
+        i->transaction = (struct base_uuid){0};
         i->accepted = 0;
         repli_paxos_resume_reads(repl, &i->reads);
     }
 
     i->busy--;
-    repli_instance_grant_next_lease(repl, i, false);
+    repli_scheduler_serve(repl, i, false);
     return BASE_OK;
 }
 
@@ -319,7 +325,7 @@ void repli_paxos_end_rounds(struct repl *repl, struct base_slice entries, bool h
         if (end >= END_NOT_YET) {
             struct repli_instance *used = repli_instance_find_or_create(repl, &table_id, pkey);
             if (used)
-                repli_instance_on_heartbeat(repl, used, ballot, ms * 1000000, end == END_NONE_YET);
+                repli_scheduler_on_heartbeat(repl, used, ballot, ms * 1000000, end == END_NONE_YET);
             continue;
         }
 

@@ -24,7 +24,7 @@
 void repli_request_set_phase(struct repl *repl, struct repli_paxos_request *request,
                              enum repli_request_phase phase, const char *reason)
 {
-    static const char *const names[] = {"new",        "awaits lease",    "awaits reservation",
+    static const char *const names[] = {"new",        "queued",          "awaits reservation",
                                         "reads rows", "reads summary",   "reads done ballot",
                                         "syncs",      "awaits catch-up", "stores"};
     TRACE(repl, request, "%s -> %s: %s", names[request->phase], names[phase], reason);
@@ -119,21 +119,21 @@ void repli_request_reject(struct repl *repl, struct repli_paxos_request *request
 /* Decodes the rest of a PREPARE after the ballot. Returns false if it is malformed. */
 static bool decode_prepare(struct repli_paxos_request *request, struct base_reader *in)
 {
-    uint64_t since_us = 0, lease_ms = 0;
+    uint64_t since_us = 0, precedence_ms = 0;
     uint8_t flags, priority = REPLI_PRIORITY_ORDINARY;
     if (!base_get_u64le(in, &request->previous_ballot) || !base_get_u8(in, &flags) ||
         (flags & REPLI_PREPARE_SUMMARY && !base_get_u64le(in, &since_us)) ||
-        (flags & REPLI_PREPARE_LEASE &&
-         !(base_get_varint(in, &lease_ms) && base_get_u8(in, &priority))) ||
-        lease_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 ||
+        (flags & REPLI_PREPARE_PRECEDENCE &&
+         !(base_get_varint(in, &precedence_ms) && base_get_u8(in, &priority))) ||
+        precedence_ms > REPLI_PAXOS_RECOVER_MAX_NS / 1000000 ||
         (priority & ~REPLI_PRIORITY_ALLOWS_DIGEST) > REPLI_PRIORITY_RESOLVER ||
         !base_get_bytes(in, &request->read_spec))
         return false;
 
-    request->lease_ns = lease_ms * 1000000;
+    request->precedence_ns = precedence_ms * 1000000;
     request->priority = (enum repli_priority)(priority & ~REPLI_PRIORITY_ALLOWS_DIGEST);
     request->allows_digest = priority & REPLI_PRIORITY_ALLOWS_DIGEST;
-    request->holds_leases = flags & REPLI_PREPARE_HOLDS_LEASES;
+    request->holds_others = flags & REPLI_PREPARE_HOLDS_OTHERS;
     request->since_us = (int64_t)since_us;
     request->needs_summary = flags & REPLI_PREPARE_SUMMARY;
     request->deep = flags & REPLI_PREPARE_DEEP;

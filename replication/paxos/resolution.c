@@ -46,7 +46,7 @@ void repli_txn_begin_resolution(struct repli_txn *t)
 
     t->retries_in_place = true;
     t->priority = REPLI_PRIORITY_RESOLVER;
-    t->lease_ns = REPLI_PAXOS_LEASE_NS + repli_paxos_get_allowance_ns(t->total);
+    t->precedence_ns = REPLI_PRECEDENCE_NS + repli_paxos_get_allowance_ns(t->total);
     repli_txn_enter(t, PHASE_RESOLVE);
 }
 

@@ -97,6 +97,7 @@ int repli_round_plan(struct repl *repl, struct repli_round *r, struct base_arena
 {
     struct base_err *err = &outcome->err;
 
+    BASE_ASSERT(!r->schema && !r->placement && r->vote_count == 0);
     r->epoch = repl_epoch(repl);
     r->outdated = false;
     r->schema = model_schema_acquire(repl->schema);
@@ -256,6 +257,7 @@ void repli_round_next_ballot(struct repl *repl, struct repli_round *r)
 {
     r->previous_ballot = r->ballot;
     r->ballot = repli_paxos_pick_ballot(repl, r->highest_rejected);
+    BASE_ASSERT(r->ballot > r->highest_rejected);
 }
 
 /* Counting votes. */
@@ -357,6 +359,7 @@ static bool is_met_in_set(const struct repl *repl, const struct repli_round *r,
 bool repli_round_is_met(const struct repl *repl, const struct repli_round *r,
                         const struct repli_requirement *need, repli_vote_predicate *counts)
 {
+    BASE_ASSERT(r->placement && (need == &r->serial || need == &r->level));
     const struct ring_move *move = r->range->move;
     if (!move)
         return is_met_in_set(repl, r, need, &r->range->write, counts);
@@ -612,6 +615,8 @@ void repli_vote_record(struct repl *repl, struct repli_vote *vote, int rc, struc
     struct repli_round *r = vote->of;
     struct repli_promise answer;
 
+    BASE_ASSERT(vote->state == REPLI_VOTE_REQUESTED); /* a replica votes once on a request */
+
     /* A majority that has been counted stays intact. A transaction reads its promises only when all
      * its partitions have one, and would otherwise overlook an accepted value. */
     const bool may_confirm = BASE_UNLIKELY(r->is_slow || r->has_fetched) && !r->busy &&
@@ -727,7 +732,7 @@ static int put_prepare(struct base_buf *body, const struct repli_round *r, unsig
 {
     /* The ACCEPT of a distant round needs one round trip, and another acceptor may delay it by one
      * more. */
-    const uint64_t least_ns = REPLI_PAXOS_LEASE_NS + 2 * r->round_trip_ns;
+    const uint64_t least_ns = REPLI_PRECEDENCE_NS + 2 * r->round_trip_ns;
 
     base_buf_init(body, SIZE_MAX / 2);
     base_buf_add_le64(body, r->ballot);
@@ -735,8 +740,9 @@ static int put_prepare(struct base_buf *body, const struct repli_round *r, unsig
     base_buf_add_u8(body, (uint8_t)flags);
     if (flags & REPLI_PREPARE_SUMMARY)
         base_buf_add_le64(body, (uint64_t)r->since_us);
-    if (flags & REPLI_PREPARE_LEASE) {
-        base_buf_add_varint(body, (r->lease_ns > least_ns ? r->lease_ns : least_ns) / 1000000);
+    if (flags & REPLI_PREPARE_PRECEDENCE) {
+        base_buf_add_varint(body,
+                            (r->precedence_ns > least_ns ? r->precedence_ns : least_ns) / 1000000);
         base_buf_add_u8(
             body, (uint8_t)(r->priority | (allows_digest ? REPLI_PRIORITY_ALLOWS_DIGEST : 0u)));
     }
@@ -750,16 +756,17 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, unsigned flags
 {
     struct base_buf body, distant_body = {0};
 
+    BASE_ASSERT(r->placement && r->ballot > 0);
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     r->has_rows = read_spec.len > 0;
 
     /* A distant round asks for a longer lease. A confirmation with a lease would be a renewal. */
     r->round_trip_ns = repli_round_estimate_round_trip_ns(repl, r);
     if (r->round_trip_ns && !(flags & REPLI_PREPARE_CONFIRM))
-        flags |= REPLI_PREPARE_LEASE;
+        flags |= REPLI_PREPARE_PRECEDENCE;
 
     const bool allows_digest = repl->has_several_dcs && !r->serial.local_only && r->has_rows &&
-                               (flags & REPLI_PREPARE_LEASE) &&
+                               (flags & REPLI_PREPARE_PRECEDENCE) &&
                                repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
     base_buf_fini(&r->renewal);
     int rc = put_prepare(&body, r, flags, false, read_spec, mutation);
@@ -782,12 +789,15 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, unsigned flags
 int repli_round_send_value(struct repl *repl, struct repli_round *r, enum repl_verb verb,
                            struct base_slice value)
 {
+    BASE_ASSERT(r->placement && r->ballot > 0 && verb != REPL_VERB_PAXOS_PREPARE);
+
     struct base_buf body;
     base_buf_init_shared(&body, SIZE_MAX / 2);
     BASE_TRY(base_buf_reserve(&body, REPLI_BALLOT_LEN + value.len));
     base_put_le64(body.data, r->ballot);
     memcpy(body.data + REPLI_BALLOT_LEN, value.data, value.len);
     body.len = REPLI_BALLOT_LEN + value.len;
+
     struct base_slice bytes = base_buf_view(&body);
     r->has_rows = r->has_competitor = false;
     base_buf_fini(&r->renewal);

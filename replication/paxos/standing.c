@@ -382,7 +382,7 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
     if (cause == REPLI_BY_PREPARE && !s->shared.is_broken)
         s->shared.backoff_until_ns = now_ns + s->interruptions++ % 16 * BACKOFF_STEP_NS;
     if (cause == REPLI_BY_LEADER) {
-        s->shared.successor = i->leader;
+        s->shared.successor = i->progress.leader;
         s->shared.successor_seen_ns = now_ns;
     } else {
         s->shared.contended_until_ns = now_ns + CONTENTION_NS;
@@ -424,9 +424,9 @@ int repli_standing_find_other(const struct repl *repl, struct base_uuid table_id
                               struct base_slice pkey)
 {
     const struct repli_instance *i = repli_instance_find(repl, &table_id, pkey);
-    if (!i || i->leader_until_ns <= repli_now(repl) || repli_is_self(repl, i->leader))
+    if (!i || i->lease.end_ns <= repli_now(repl) || repli_is_self(repl, i->progress.leader))
         return -1;
-    return ring_member_find(repl->ring, i->leader);
+    return ring_member_find(repl->ring, i->progress.leader);
 }
 
 /* Life cycle. */
@@ -446,10 +446,11 @@ struct repli_standing *repli_standing_new(struct repl *repl, struct base_uuid ta
     i->busy++;
     repl->standing_count++;
 
-    if (i->followed_until_ns > repli_now(repl)) {
-        s->shared.successor = i->leader;
-        s->shared.successor_seen_ns =
-            repli_uptime(repl) + (i->followed_until_ns - repli_now(repl)) - REPLI_STANDING_IDLE_NS;
+    if (i->progress.followed_until_ns > repli_now(repl)) {
+        s->shared.successor = i->progress.leader;
+        s->shared.successor_seen_ns = repli_uptime(repl) +
+                                      (i->progress.followed_until_ns - repli_now(repl)) -
+                                      REPLI_STANDING_IDLE_NS;
     }
 
     s->repl = repl;

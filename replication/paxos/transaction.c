@@ -248,22 +248,21 @@ static bool is_before_proposal(const struct repli_txn *t)
 static uint64_t get_heartbeat_ns(const struct repli_txn *t)
 {
     const uint64_t decide_ns = is_before_proposal(t) ? t->size_bytes * DECIDE_NS_PER_BYTE : 0;
-    return REPLI_PAXOS_HEARTBEAT_LEASE_NS + repli_paxos_get_allowance_ns(t->total) / 4 +
-           (decide_ns < t->lease_ns ? decide_ns : t->lease_ns);
+    return REPLI_PAXOS_HEARTBEAT_NS + repli_paxos_get_allowance_ns(t->total) / 4 +
+           (decide_ns < t->precedence_ns ? decide_ns : t->precedence_ns);
 }
 
 /* Renews the leases of a large transaction until it has ended. One that waits for its client or for
- * a competitor keeps them only for `lease_ns` after its last progress. */
+ * a competitor keeps them only for `precedence_ns` after its last progress. */
 static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 {
     const struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, heartbeat);
     if (t->phase == PHASE_WAITING)
         return;
 
-    repli_timer_arm_after(repl, timer,
-                          REPLI_PAXOS_HEARTBEAT_LEASE_NS / REPLI_PAXOS_HEARTBEATS_PER_LEASE);
+    repli_timer_arm_after(repl, timer, REPLI_PAXOS_HEARTBEAT_NS / REPLI_PAXOS_HEARTBEAT_COUNT);
     bool is_busy = !is_before_proposal(t) ||
-                   repli_now(repl) - t->burst_ns < repli_paxos_scale(repl, t->lease_ns);
+                   repli_now(repl) - t->burst_ns < repli_paxos_scale(repl, t->precedence_ns);
     for (size_t i = 0; i < t->part_count && !is_busy; i++)
         is_busy = t->parts[i].state == PART_PENDING && t->parts[i].round.is_slow;
 
@@ -591,8 +590,8 @@ static unsigned get_prepare_flags(const struct repli_txn *t, const struct repli_
         return REPLI_PREPARE_CONFIRM;
 
     const unsigned flags =
-        REPLI_PREPARE_LEASE | (part->is_held ? REPLI_PREPARE_CONFIRM : 0u) |
-        (part->repetitions && t->priority != REPLI_PRIORITY_ORDINARY ? REPLI_PREPARE_HOLDS_LEASES
+        REPLI_PREPARE_PRECEDENCE | (part->is_held ? REPLI_PREPARE_CONFIRM : 0u) |
+        (part->repetitions && t->priority != REPLI_PRIORITY_ORDINARY ? REPLI_PREPARE_HOLDS_OTHERS
                                                                      : 0u);
     if (t->phase == PHASE_RESOLVE)
         return flags | REPLI_PREPARE_DEEP | (t->client ? REPLI_PREPARE_OWN_TRANSACTION : 0u);
@@ -608,7 +607,7 @@ static void choose_ballot(struct repli_txn *t, struct repli_part *part)
     struct repli_round *r = &part->round;
     const uint64_t took_ns = repli_now(t->repl) - part->sent_ns;
     const uint64_t ahead = (uint64_t)repli_now_us(t->repl) +
-                           (took_ns < REPLI_PAXOS_LEASE_NS ? took_ns : REPLI_PAXOS_LEASE_NS) / 1000;
+                           (took_ns < REPLI_PRECEDENCE_NS ? took_ns : REPLI_PRECEDENCE_NS) / 1000;
     if (part->repetitions > 1 && r->highest_rejected < ahead)
         r->highest_rejected = ahead;
 
@@ -640,12 +639,12 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
 
     /* A long lease would outlast this node, so heartbeats renew a shorter one. */
     const bool beats =
-        t->lease_ns > get_heartbeat_ns(t) && repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
+        t->precedence_ns > get_heartbeat_ns(t) && repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
     if (beats)
         repli_round_start_heartbeats(repl, r);
 
     const unsigned flags = get_prepare_flags(t, part);
-    r->lease_ns = beats ? get_heartbeat_ns(t) : t->lease_ns;
+    r->precedence_ns = beats ? get_heartbeat_ns(t) : t->precedence_ns;
     r->priority = t->priority;
     r->since_us = t->since_us;
     return repli_round_prepare(
@@ -867,7 +866,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
             : is_agreed && t->phase == PHASE_PREPARE && repli_round_awaits_more_promises(repl, r)) {
         if (!repli_timer_is_armed(&t->straggler_timer))
             repli_timer_arm_after(repl, &t->straggler_timer,
-                                  repli_paxos_scale(repl, t->lease_ns / 2) + r->round_trip_ns);
+                                  repli_paxos_scale(repl, t->precedence_ns / 2) + r->round_trip_ns);
         return;
     }
 

@@ -68,6 +68,9 @@ bool repli_value_get(struct base_slice bytes, struct repli_value *out)
 int repli_value_put_transaction(struct base_buf *out, struct base_uuid id, unsigned flags,
                                 const struct model_transaction_partition *partitions, size_t count)
 {
+    BASE_ASSERT(count > 0 && count <= MODEL_TRANSACTION_PARTITIONS_MAX);
+    BASE_ASSERT(flags < 2 * REPLI_PART_LINKED);
+
     base_buf_add(out, id.bytes, sizeof id.bytes);
     base_buf_add_u8(out, (uint8_t)flags);
     base_buf_add_varint(out, count);

@@ -106,14 +106,14 @@ inline check_reader() { assert(view_until <= now || view == history) }
 
 /* Acceptors. */
 
-/* try_promise(), find_blocker() */
+/* repli_acceptor_try_promise(), repli_acceptor_find_blocker() */
 #ifdef NO_ACCEPTOR_LEASE
 #define MAY_PROMISE(a, p) (got[p].ballot > at[a].promised)
 #else
 #define MAY_PROMISE(a, p) (got[p].ballot > at[a].promised && at[a].kept_until <= now)
 #endif
 
-/* respond_with_rows() */
+/* promise() */
 inline promise(a, p) {
     at[a].promised = got[p].ballot;
     got[p].from = got[p].from | BIT(a);

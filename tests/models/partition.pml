@@ -177,7 +177,7 @@ inline majority_promised() {
     R.known_done = 0; R.chosen_before = 0
 }
 
-/* respond_with_rows(). Only a deep round is certain to learn the last done ballot. */
+/* promise(). Only a deep round is certain to learn the last done ballot. */
 inline promise(knows_done) {
     promised[a] = b;
     last_done = (knows_done -> store[a].done : 0);

@@ -233,7 +233,7 @@ active proctype reader() {
     bool is_torn;
     EACH_READ;
     skip;
-#ifndef NO_CONFIRMATION /* handle_prepare() in PHASE_CONFIRM */
+#ifndef NO_CONFIRMATION /* handle_confirmation() in PHASE_CONFIRM */
     partitions[0].promised == ballot[0] && partitions[1].promised == ballot[1];
 #endif
     assert(!is_torn)

@@ -57,10 +57,10 @@ void cluster_spoil_leader(struct cluster_node *node, const struct repl_inbound *
                                     in->message.verb == REPL_VERB_PAXOS_RENEW);
     BASE_HASH_FOREACH (struct repli_instance, i, &repl->paxos->instances, by_key) {
         if (canary == CLUSTER_CANARY_UNKEPT)
-            i->leader_until_ns = 0;
+            i->lease.end_ns = 0;
         if (canary == CLUSTER_CANARY_SHORTENED &&
-            i->leader_until_ns > repli_now(repl) + MODEL_DB_LEASE_NS)
-            i->leader_until_ns = repli_now(repl) + MODEL_DB_LEASE_NS;
+            i->lease.end_ns > repli_now(repl) + MODEL_DB_LEASE_NS)
+            i->lease.end_ns = repli_now(repl) + MODEL_DB_LEASE_NS;
         if (canary == CLUSTER_CANARY_OUTBID && is_standing) {
             i->promised = i->accepted; /* anything less would only fail an assertion */
             i->done = 0;

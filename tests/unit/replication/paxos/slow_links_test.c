@@ -514,7 +514,7 @@ static bool is_any_partition_held(void)
     for (size_t n = 0; n < w.options.nodes; n++)
         BASE_HASH_FOREACH (const struct repli_instance, i, &w.nodes[n].repl->paxos->instances,
                            by_key)
-            if (i->accepted || i->lease_until_ns > repli_now(w.nodes[n].repl))
+            if (i->accepted || i->progress.precedence_end_ns > repli_now(w.nodes[n].repl))
                 return true;
     return false;
 }
@@ -536,13 +536,13 @@ TEST(client_that_dies_before_it_proposes_holds_its_partition_briefly)
 
 static unsigned passes;
 
-__typeof__(repli_instance_on_heartbeat) __real_repli_instance_on_heartbeat,
-    __wrap_repli_instance_on_heartbeat;
-void __wrap_repli_instance_on_heartbeat(struct repl *repl, struct repli_instance *named,
-                                        uint64_t ballot, uint64_t ns, bool is_for_all)
+__typeof__(repli_scheduler_on_heartbeat) __real_repli_scheduler_on_heartbeat,
+    __wrap_repli_scheduler_on_heartbeat;
+void __wrap_repli_scheduler_on_heartbeat(struct repl *repl, struct repli_instance *named,
+                                         uint64_t ballot, uint64_t ns, bool is_for_all)
 {
     passes += is_for_all;
-    __real_repli_instance_on_heartbeat(repl, named, ballot, ns, is_for_all);
+    __real_repli_scheduler_on_heartbeat(repl, named, ballot, ns, is_for_all);
 }
 
 /* Pairs of parts alternate between two ballots, or each pair has its own. */
