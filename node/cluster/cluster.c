@@ -743,7 +743,7 @@ static void fill_repl_config(const struct node_cluster *cluster, struct repl_con
     config->counter_timeout_ns = s->counter_write_request_timeout_ns;
     config->metadata_timeout_ns = s->metadata_timeout_ns;
 
-    /* A proposer's timeout must outlast the leases of its rivals, so it grows with them. */
+    /* A proposer's timeout must outlast the precedence of its rivals, so it is scaled too. */
     config->lease_scale = node_get_lease_scale();
     config->schema_lease_ns = config->lease_scale * NODEI_SCHEMA_LEASE_NS;
     config->conditional_timeout_ns = config->lease_scale * s->cas_contention_timeout_ns;

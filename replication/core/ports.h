@@ -382,8 +382,9 @@ struct repl_config {
      * a schema change may be delayed (docs/design/membership.md#schema-leases). 0 disables
      * leases. */
     uint64_t schema_lease_ns;
-    /* The factor for the leases and recovery delays of Paxos, which is 1 except in tests. It must
-     * be the same on all nodes, or a transaction that has committed may be reported as aborted. */
+    /* The factor for the precedence and the recovery delays of Paxos, which is 1 except in tests.
+     * It must be the same on all nodes, or a transaction that has committed may be reported as
+     * aborted. */
     unsigned lease_scale;
     unsigned num_tokens;
     uint64_t read_timeout_ns, range_timeout_ns, write_timeout_ns, conditional_timeout_ns,

@@ -7,7 +7,9 @@
  *
  * This file has the rules for safety, which the models in tests/models check. scheduler.c has the
  * rules for progress. It may delay or refuse a request, but only this file promises or accepts.
- * This file never reads repli_instance.progress, and tests/lint/safeguards enforces both rules.
+ * This file never reads repli_instance.progress. tests/lint/safeguards checks both rules. For
+ * invariants 5 and 8, scheduler.c makes the PREPARE wait, and this file asserts that it has.
+ *
  * request.c decodes the requests and sends the responses, and promise.c reads the rows that a
  * promise returns.
  *
@@ -278,8 +280,8 @@ static bool may_grant_long_lease(struct repl *repl, uint64_t length_ns)
     return repl->paxos->allows_long_leases;
 }
 
-/* Promises a standing ballot, which a majority has promised or is about to, and grants its
- * lease. */
+/* Promises a standing ballot, which a majority has promised or is about to. Also grants its lease,
+ * unless a PREPARE waits, the epochs differ, or the length is not allowed. */
 static void promise_standing_ballot(struct repl *repl, struct repli_paxos_request *request,
                                     uint64_t ballot)
 {

@@ -1,6 +1,6 @@
 /* The requests of the Paxos acceptor, which request.c, acceptor.c, scheduler.c and promise.c share.
- * acceptor.c lists the invariants. All functions must be called inside an event, and each may free
- * the request unless its comment says otherwise. */
+ * acceptor.c lists the invariants, and scheduler.c the rules for progress. All functions must be
+ * called inside an event, and each may free the request unless its comment says otherwise. */
 #ifndef REPLICATION_PAXOS_ACCEPTOR_PRIVATE_H
 #define REPLICATION_PAXOS_ACCEPTOR_PRIVATE_H
 
@@ -115,7 +115,8 @@ const char *repli_acceptor_find_blocker(const struct repl *repl, const struct re
 void repli_acceptor_try_promise(struct repl *repl, struct repli_paxos_request *request);
 /* Responds with the rows but no promise. The instance must not be open. */
 void repli_acceptor_return_rows(struct repl *repl, struct repli_paxos_request *request);
-/* Starts the sync of invariant 7 before a PREPARE needs it. */
+/* Starts the sync of invariant 7 before a PREPARE needs it, so that it runs while the next proposer
+ * of a busy partition is still reading. */
 void repli_acceptor_sync_early(struct repl *repl, struct repli_instance *i);
 
 /* Progress (scheduler.c). Only the next three functions may free the request. */
@@ -125,9 +126,11 @@ void repli_scheduler_begin_prepare(struct repl *repl, struct repli_paxos_request
 /* Passes a PREPARE to repli_acceptor_try_promise(), unless it has expired. */
 void repli_scheduler_offer(struct repl *repl, struct repli_paxos_request *request);
 /* Returns false if the PREPARE, whose ballot is high enough, should get its promise now. Otherwise
- * it queues or answers the PREPARE. It always does so while there is a blocker. */
+ * it queues or answers the PREPARE. It must do so while repli_acceptor_find_blocker() returns a
+ * reason, and the acceptor asserts that. */
 bool repli_scheduler_intercept(struct repl *repl, struct repli_paxos_request *request);
-/* Returns NOSPACE or OVERLOADED if a new request must be refused (rule 4 of scheduler.c). */
+/* Returns NOSPACE or OVERLOADED if a new request must be refused (rule 4 of scheduler.c). Otherwise
+ * it notes how distant the proposer is. */
 BASE_MUST int repli_scheduler_admit(struct repl *repl, const struct repli_paxos_request *request,
                                     struct base_err *err);
 /* The acceptor reports that it has promised a ballot, has promised a standing ballot, has synced an

@@ -1,16 +1,16 @@
 /* Fairness for a proposer whose majority needs another data centre. Its round is called "distant".
  *
- * A ballot is a clock time, so it is out of date after a long way, and the usual lease ends before
- * a distant ACCEPT arrives. A proposer that has a majority nearby would thus always win. The rules
- * in this file give a distant round the time that its messages need.
+ * A ballot is a clock time, so it is out of date after a long way, and the usual precedence ends
+ * before a distant ACCEPT arrives. A proposer that has a majority nearby would thus always win. The
+ * rules in this file give a distant round the time that its messages need.
  *
- * They affect only progress. They choose a higher ballot, a longer lease or a longer wait, and
+ * They affect only progress. They choose a higher ballot, a longer precedence or a longer wait, and
  * Paxos is safe with any of those. Nothing here changes a round that is not distant. */
 #include "replication/paxos/paxos_private.h"
 #include "replication/replication.h"
 
-/* Longer round trips count as this, and so does one that has not been measured yet. The lease of a
- * dead proposer thus lasts no longer than that of a paused transaction. */
+/* Longer round trips count as this, and so does one that has not been measured yet. The precedence
+ * of a dead proposer thus lasts no longer than that of a paused transaction. */
 #define ROUND_TRIP_MAX_NS ((REPLI_PAXOS_PAUSE_NS - REPLI_PRECEDENCE_NS) / 2)
 /* A request may wait for so many round trips beyond its timeout. A distant transaction occupies its
  * partitions for about four, and a distant LWT for about two. */

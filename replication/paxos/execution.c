@@ -1,11 +1,11 @@
 /* The execution of a client's transaction (transaction.c): it is admitted, obtains promises and
  * rows, calls `decide`, and proposes the mutations.
  *
- * A transaction that writes nothing may pause instead of ending. It keeps its promises for one
- * lease, and the client's next transaction takes them over. If that one has the same partitions and
- * reads, and writes only rows that were read, it proposes at once. Otherwise it first renews the
- * promises, which returns the rows again. Safety never depends on a lease: an acceptor that has
- * promised a competitor rejects the proposal, and the transaction starts over. */
+ * A transaction that writes nothing may pause instead of ending. It keeps its promises while their
+ * precedence lasts, and the client's next transaction takes them over. If that one has the same
+ * partitions and reads, and writes only rows that were read, it proposes at once. Otherwise it
+ * first renews the promises, which returns the rows again. Safety never depends on precedence: an
+ * acceptor that has promised a competitor rejects the proposal, and the transaction starts over. */
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -25,7 +25,7 @@
 #define BRIEF_FROM_BYTES 16384u
 #define UNITS_MAX (2 * MODEL_TRANSACTION_PARTITIONS_MAX)
 #define SMALL_REQUESTS_MAX 32u /* partitions plus reads; more make a transaction large */
-#define ORDINARY_ATTEMPTS 2u   /* after these, it gets a longer lease and retries in place */
+#define ORDINARY_ATTEMPTS 2u   /* after these, it has precedence longer and retries in place */
 #define CONTENDED_US 50000u /* a partition is contended if ballots follow each other so closely */
 #define WAIT_MAX_NS (UINT64_C(86400) * 1000000000u)
 
@@ -205,7 +205,7 @@ static bool reserve_rows(struct repli_txn *t)
     return false;
 }
 
-/* Sets the priority and the length of the leases that the next attempt asks for. */
+/* Sets the priority and the length of the precedence that the next attempt asks for. */
 static void choose_precedence(struct repli_txn *t, const struct model_transaction *spec)
 {
     const size_t count = t->part_count + spec->read_count;
@@ -260,7 +260,7 @@ static void on_memory_granted(struct repl *repl, struct repl_reservation *memory
     repli_txn_begin_attempt(BASE_CONTAINER(memory, struct repli_txn, memory));
 }
 
-/* Asks for the same promises again, with new leases and the present rows. */
+/* Asks for the same promises again, which renews their precedence and returns the present rows. */
 static void renew_promises(struct repli_txn *t)
 {
     for (size_t i = 0; i < t->part_count; i++)
@@ -270,8 +270,8 @@ static void renew_promises(struct repli_txn *t)
     repli_txn_begin_attempt(t);
 }
 
-/* Returns whether half of some lease has passed. A proposal that finds a promise broken costs a
- * resolution, which in turn breaks the promises of the competitor. */
+/* Returns whether half of the precedence has passed in some partition. A proposal that finds a
+ * promise broken costs a resolution, which in turn breaks the promises of the competitor. */
 static bool is_precedence_half_over(const struct repli_txn *t)
 {
     for (size_t i = 0; i < t->part_count; i++)

@@ -33,15 +33,15 @@ struct repli_vote;
 #define REPLI_PAXOS_QUEUES 1024u
 /* A ballot modulo this number identifies the node that uses it. */
 #define REPLI_BALLOT_NODE_SLOTS 16u
-/* The lease is how long other proposers wait for the holder of a promise. The other two are the
- * initial and the maximum base delay after which an acceptor starts a recovery round for a value
- * that it has accepted. */
+/* The first is the usual length of the precedence, that is, how long other proposers wait for the
+ * holder of a promise. The other two are the initial and the maximum base delay after which an
+ * acceptor starts a recovery round for a value that it has accepted. */
 #define REPLI_PRECEDENCE_NS (UINT64_C(100) * 1000000u)
 #define REPLI_PAXOS_RECOVER_NS (UINT64_C(400) * 1000000u)
 #define REPLI_PAXOS_RECOVER_MAX_NS (UINT64_C(10) * 1000000000u)
-/* The least lease of a transaction that may pause. */
+/* The shortest precedence of a transaction that may pause. */
 #define REPLI_PAXOS_PAUSE_NS UINT64_C(1000000000)
-/* A heartbeat renews a lease for this long. A proposer sends several in that time. */
+/* A heartbeat renews the precedence for this long. A proposer sends several in that time. */
 #define REPLI_PAXOS_HEARTBEAT_NS UINT64_C(1000000000)
 #define REPLI_PAXOS_HEARTBEAT_COUNT 4u
 #define REPLI_PAXOS_RECOVERIES_MAX 256u /* no recovery round starts beside this many proposals */
@@ -63,7 +63,7 @@ struct repli_phase {
 };
 #define REPLI_TO(phase) (1u << (phase))
 
-/* Returns the actual length of a lease or a recovery delay whose nominal length is `ns`. */
+/* Returns the actual length of a precedence or a recovery delay whose nominal length is `ns`. */
 static inline uint64_t repli_paxos_scale(const struct repl *repl, uint64_t ns)
 {
     return repl->config.lease_scale * ns;
@@ -78,20 +78,21 @@ static inline uint64_t repli_paxos_stretch(const struct repl *repl, uint64_t ns)
                                   repl->config.conditional_timeout_ns / 2);
 }
 
-/* Returns the time that is added to the leases, timeouts and recovery delays of a transaction with
- * `count` partitions. */
+/* Returns the time that is added to the precedence, timeouts and recovery delays of a transaction
+ * with `count` partitions. */
 static inline uint64_t repli_paxos_get_allowance_ns(size_t count)
 {
     return (count - 1) * UINT64_C(2000000);
 }
 
-/* The priority of a lease. A transaction that holds leases in other partitions waits only for lower
- * priorities (REPLI_PREPARE_HOLDS_OTHERS), which prevents deadlock as the wait-die scheme does. */
+/* The priority of a PREPARE, and of the precedence that it obtains. A transaction that has
+ * precedence in other partitions waits only for lower priorities (REPLI_PREPARE_HOLDS_OTHERS),
+ * which prevents deadlock as the wait-die scheme does. */
 enum repli_priority {
     REPLI_PRIORITY_ORDINARY,
     REPLI_PRIORITY_RETRIED, /* a transaction of several partitions that has failed repeatedly */
     REPLI_PRIORITY_LARGE,
-    REPLI_PRIORITY_RESOLVER, /* even a deep PREPARE waits for this lease */
+    REPLI_PRIORITY_RESOLVER, /* even a deep PREPARE waits while it has precedence */
 };
 
 /* What a proposer or a transaction knows about the effect of its client's write. */
@@ -157,8 +158,8 @@ enum repli_value_state {
     REPLI_VALUE_PRUNED,    /* there is no value, and the last one was written */
 };
 
-/* The part of an instance that decides only when things happen. scheduler.c maintains it, and Paxos
- * is safe whatever it holds. All times are monotonic. */
+/* The part of an instance that decides only when things happen. scheduler.c maintains nearly all of
+ * it, and Paxos is safe whatever it holds. All times are monotonic. */
 struct repli_progress {
     /* The precedence of the promised ballot: its end, the length that its PREPARE requested (or 0),
      * and its priority. */
@@ -176,7 +177,7 @@ struct repli_progress {
     /* A ring buffer of recent ballots that their proposers abandoned before the PREPARE arrived,
      * and the number ever added to it. */
     uint64_t abandoned_ballots[16], abandoned_count;
-    uint64_t keep_until_ns; /* they and the done ballot keep the instance allocated until then */
+    uint64_t keep_until_ns; /* the instance stays until then, to remember those and `done` */
 
     /* The time of the next recovery round, and the delay before jitter that led to it. */
     uint64_t recover_at_ns, recovery_delay_ns;
@@ -194,8 +195,8 @@ struct repli_progress {
 };
 
 /* The acceptor's in-memory state for one partition. Safety depends on all of it but `progress`. The
- * instance is freed when only the promised ballot remains, which then moves to
- * repli_paxos.promises. */
+ * instance is freed when it has no value, lease or precedence and nothing waits for it. Its
+ * promised ballot then moves to repli_paxos.promises. */
 struct repli_instance {
     uint64_t promised, accepted, done; /* the highest ballot of each kind, or 0 */
     uint64_t synced;                   /* a ballot whose value is known to be written durably */
@@ -318,13 +319,13 @@ struct repli_paxos {
 enum {
     /* Also report the last done ballot on disk, and do not wait for an undecided write. */
     REPLI_PREPARE_DEEP = 0x01,
-    /* Wait for another proposer's lease to end instead of getting the rows without a promise. */
+    /* Wait for a competitor's precedence to end instead of getting the rows without a promise. */
     REPLI_PREPARE_WAITS = 0x02,
     /* The request has length-prefixed read commands (model/page/command.h), not
      * conditions. */
     REPLI_PREPARE_READS = 0x04,
     /* Only check whether the promise for this ballot still stands. With REPLI_PREPARE_PRECEDENCE, a
-     * promise that stands is given again, with a new lease and the requested rows. */
+     * promise that stands is given again, with new precedence and the requested rows. */
     REPLI_PREPARE_CONFIRM = 0x08,
     /* An le64 timestamp follows the flags. The promise is to carry a summary of the data since then
      * that the mutation would overwrite (model/row/overwrite/overwrite.h). */
@@ -334,10 +335,10 @@ enum {
      * that is still running. This coordinator aborts no transaction but its own, so it need not
      * wait. */
     REPLI_PREPARE_OWN_TRANSACTION = 0x20,
-    /* The length of the lease in milliseconds (varint) and its priority (u8) follow the
+    /* The length of the precedence in milliseconds (varint) and its priority (u8) follow the
      * timestamp. */
     REPLI_PREPARE_PRECEDENCE = 0x40,
-    /* The transaction has raised its ballot in this partition while it holds leases in others.
+    /* The transaction has raised its ballot in this partition while it has precedence in others.
      * Waiting for a transaction that does the same could deadlock. Behind a priority that is at
      * least its own, the request is therefore answered at once, without a promise and without
      * rows. */
@@ -350,7 +351,7 @@ enum {
 /* A decoded response to PREPARE or ACCEPT (docs/formats/messages.md). The slices borrow from it. */
 struct repli_promise {
     bool agreed;    /* the acceptor has promised or accepted the ballot */
-    bool rows_only; /* no promise, because another proposer has the lease; nothing is undecided */
+    bool rows_only; /* no promise, because another proposer is ahead; any rows are conclusive */
     /* The acceptor has lost state and may have forgotten an accepted value or a promise. Its vote
      * counts only if all replicas agree. */
     bool is_partial;
@@ -422,7 +423,8 @@ struct repli_instance *repli_instance_find_or_create(struct repl *repl,
 bool repli_instance_is_locally_replicated(struct repl *repl, const struct repli_instance *instance);
 struct repli_promise_slot *repli_instance_get_slot(const struct repl *repl,
                                                    const struct repli_instance *instance);
-/* Frees the instance if it holds nothing but its promised ballot. */
+/* Frees the instance unless it has a value, a lease, precedence, a waiting request or a reference,
+ * or the scheduler still wants to remember something. */
 void repli_instance_free_if_idle(struct repl *repl, struct repli_instance *instance);
 static inline struct base_slice repli_instance_pkey(const struct repli_instance *instance)
 {
@@ -464,7 +466,7 @@ void repli_instance_stop_catch_up(struct repl *repl, struct repli_instance *inst
 void repli_instance_set_state(struct repl *repl, struct repli_instance *instance,
                               enum repli_value_state state);
 
-/* The acceptor's scheduler (scheduler.c). Safety depends on none of these functions. */
+/* The acceptor's scheduler (scheduler.c), whose top comment lists its duties for safety. */
 
 /* Returns whether the promised ballot still has precedence. */
 static inline bool repli_has_precedence(const struct repl *repl, const struct repli_instance *i)
@@ -784,7 +786,8 @@ uint64_t repli_vote_predict_promised(struct repl *repl, const struct repli_vote 
  * first, but are the last to learn the values of a competitor in another data centre. */
 bool repli_round_awaits_more_promises(const struct repl *repl, struct repli_round *round);
 /* Returns whether a round that is not distant now depends on the promise of another data centre. It
- * should start again, because its leases would delay the competitor and end before its ACCEPT. */
+ * should start again, because its precedence would delay the competitor and end before its
+ * ACCEPT. */
 bool repli_round_has_lost_nearby(const struct repl *repl, const struct repli_round *round);
 /* Postpones round->deadline_ns by at most the configured timeout and returns true, if a request
  * that began at `started_ns` has spent that timeout, and may be waiting for the turns of distant

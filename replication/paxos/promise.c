@@ -226,7 +226,7 @@ void repli_request_read_rows(struct repl *repl, struct repli_paxos_request *requ
 
     repli_request_set_phase(repl, request, REQUEST_READS_ROWS,
                             request->promise.agreed ? "the ballot is promised"
-                                                    : "the lease is taken");
+                                                    : "another proposer is ahead");
     request->read_spec_left = base_reader(request->read_spec);
     request->undecided_repairs = repl->undecided_repairs;
     continue_prepare(repl, request);

@@ -685,8 +685,8 @@ static void majority_promised(struct repl *repl, struct repli_proposal *p)
         last && !repli_round_is_met(repl, &p->round, &p->round.serial, repli_vote_written);
     if (open && !p->deep) {
         /* Safeguard NO_DONE_RECORD: Only a deep round completes a value, because only it shows
-         * reliably whether the value is done or obsolete. The leases that we hold carry over to the
-         * new ballot. */
+         * reliably whether the value is done or obsolete. The proposer's precedence carries
+         * over to the new ballot. */
         p->deep = p->waits = true;
         begin_round(repl, p);
     } else if (open) {
@@ -794,9 +794,9 @@ static void on_rejected(struct repl *repl, struct repli_proposal *p)
                                     repli_round_count_votes(&p->round, REPLI_VOTE_ROWS_ONLY) >
                                 0;
 
-    /* A promise's lease may be shorter than the round trip to another data centre, so two recovery
-     * rounds could preempt each other forever. A round that is rejected twice therefore ends, and
-     * its acceptor starts another after a longer delay. */
+    /* A promise's precedence may be shorter than the round trip to another data centre, so two
+     * recovery rounds could preempt each other forever. A round that is rejected twice therefore
+     * ends, and its acceptor starts another after a longer delay. */
     const bool yields = p->is_recovery && p->waits && repl->has_several_dcs;
 
     p->waits = true;

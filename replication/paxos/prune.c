@@ -79,7 +79,7 @@ static void queue_round_end(struct repl *repl, struct base_uuid host_id, uint64_
     if (!batch) {
         batch = calloc(1, sizeof *batch);
         if (!batch)
-            return; /* Leases expire, and the acceptors recover the round themselves. */
+            return; /* The precedence ends, and the acceptors recover the round themselves. */
         batch->host_id = host_id;
         base_buf_init(&batch->entries, SIZE_MAX / 2);
         batch->next = subsystem->batches;

@@ -1,6 +1,6 @@
 /* The requests of the Paxos acceptor: admission, decoding and responses. A request comes from a
- * peer or from a proposer on this node, and both get the same response. acceptor.c decides on
- * it. */
+ * peer or from a proposer on this node, and both get the same response. acceptor.c decides on it,
+ * and scheduler.c decides when. */
 #include <inttypes.h>
 #include <stdlib.h>
 

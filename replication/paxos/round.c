@@ -172,8 +172,8 @@ const char *repli_effect_describe(enum repli_effect effect)
                                         : "nothing was written";
 }
 
-/* An acceptor does not respond to a PREPARE that waits for a lease, so silence may have either
- * cause. */
+/* An acceptor does not respond to a PREPARE that waits behind a competitor, so silence may have
+ * either cause. */
 const char *repli_round_describe_timeout(const struct repli_round *r)
 {
     return r->has_competitor ? "timed out waiting for other writers of the partition"
@@ -760,7 +760,8 @@ int repli_round_prepare(struct repl *repl, struct repli_round *r, unsigned flags
     r->has_summaries = flags & REPLI_PREPARE_SUMMARY;
     r->has_rows = read_spec.len > 0;
 
-    /* A distant round asks for a longer lease. A confirmation with a lease would be a renewal. */
+    /* A distant round asks for a longer precedence. A confirmation that did so would be a
+     * renewal. */
     r->round_trip_ns = repli_round_estimate_round_trip_ns(repl, r);
     if (r->round_trip_ns && !(flags & REPLI_PREPARE_CONFIRM))
         flags |= REPLI_PREPARE_PRECEDENCE;

@@ -2,14 +2,20 @@
  * completes no value whose proposer has died. This file decides when the acceptor sees a PREPARE,
  * and when a recovery round starts.
  *
- * Safety depends on nothing here, so the models omit it. This file may delay or refuse any request,
- * as the network may. It changes only repli_instance.progress, and acceptor.c checks each request
- * that it is offered.
+ * Safety depends on none of the rules below, so the models omit them. This file may delay or refuse
+ * any request, as the network may. Of an instance, it changes only `progress`, the timer and the
+ * reference count, and acceptor.c checks each request that it is offered.
+ *
+ * A change must nevertheless preserve these duties:
+ *  - A PREPARE waits while repli_acceptor_find_blocker() returns a reason, and receives no rows
+ *    without a promise while a value is open. acceptor.c asserts both (its invariants 8 and 5).
+ *  - The timer drops an accepted value only if this node no longer replicates the partition. It
+ *    stores a done ballot again if the first attempt has failed.
  *
  * Rules:
- *  1. A promise gives its proposer precedence for a short time. A PREPARE with a higher ballot waits
- *     for the end of that time or for the proposer's next step, or receives the rows without a
- *     promise. The acceptor rejects a lower ballot at once.
+ *  1. A promise gives its proposer precedence for a short time. A PREPARE with a higher ballot
+ *     waits for the end of that time or for the proposer's next step, or receives the rows without
+ *     a promise. The acceptor rejects a lower ballot at once.
  *  2. Only higher ballots wait for lower ones, so there is no deadlock. A transaction that raises
  *     its ballot while it holds other partitions waits only for lower priorities (must_yield()).
  *  3. The lease of a standing ballot is not renewed while a PREPARE waits.
@@ -117,7 +123,8 @@ static const char *find_delay(const struct repl *repl, const struct repli_instan
 
 /* Returns whether the PREPARE is distant (distance.c), and no other such PREPARE waits. It keeps
  * its place in the queue, because rows without a promise would cost it a round trip, after which
- * another ballot would have precedence. Further ones do get the rows, in case their conditions fail. */
+ * another ballot would have precedence again. Further ones do get the rows, in case their
+ * conditions fail. */
 static bool is_first_distant(const struct repli_instance *i,
                              const struct repli_paxos_request *request)
 {
@@ -136,8 +143,8 @@ static bool waits_for_competitor(const struct repl *repl, const struct repli_ins
         return request->waits || repli_instance_is_open(i) || is_first_distant(i, request);
 
     /* Neither a recovery round nor a resolver overtakes a distant proposer whose ACCEPT is due.
-     * After its precedence they must not wait, because the PREPAREs ahead of them wait for their
-     * work. */
+     * Once its precedence ends they must not wait, because the PREPAREs ahead of them wait for
+     * their work. */
     const bool awaits_distant_accept = i->progress.distant_ns && repli_has_precedence(repl, i) &&
                                        i->progress.precedence_ns > REPLI_PRECEDENCE_NS &&
                                        i->accepted < i->promised &&
@@ -338,8 +345,9 @@ void repli_scheduler_on_accepted(struct repl *repl, struct repli_instance *i,
         repli_scheduler_on_write_ended(i, BASE_OK);
     }
 
-    /* A large transaction gets more time before it is resolved. A part has only the number of
-     * partitions, but the length of the precedence also reflects their bytes (choose_precedence()). */
+    /* A large transaction gets more time before it is resolved. A part records only the number of
+     * partitions, but the length of the precedence also reflects their bytes
+     * (choose_precedence()). */
     const uint64_t by_count = i->is_part ? repli_paxos_get_allowance_ns(value->partition_count) : 0;
     const uint64_t by_bytes =
         i->is_part && p->beating != i->accepted && p->precedence_ns > REPLI_PAXOS_PAUSE_NS
@@ -444,7 +452,7 @@ void repli_scheduler_on_heartbeat(struct repl *repl, struct repli_instance *name
 
 /* Returns the recovery delay plus a jitter that differs between replicas, so that their recovery
  * rounds do not compete. A running coordinator needs several syncs to finish, and a recovery would
- * take the next proposer's precedence, so a slow disk or a load lengthens the delay. */
+ * end the next proposer's precedence, so a slow disk or a load lengthens the delay. */
 static uint64_t get_recovery_delay_ns(const struct repl *repl, const struct repli_instance *i)
 {
     uint64_t mixed =
@@ -482,9 +490,9 @@ static bool must_postpone_recovery(const struct repl *repl, const struct repli_i
                            repli_paxos_is_recovering_transaction(repl, i)));
 }
 
-/* Runs when a precedence or a lease ends, or an accepted value is overdue. For an overdue value it starts a recovery
- * round, or drops the value if this node no longer replicates the partition. It then serves the
- * waiting PREPAREs. */
+/* Runs when a precedence or a lease ends, or when an accepted value is overdue. For an overdue
+ * value it starts a recovery round, or drops the value if this node no longer replicates the
+ * partition. It then serves the waiting PREPAREs. */
 void repli_scheduler_on_timer(struct repl *repl, struct repli_timer *timer)
 {
     struct repli_instance *i = BASE_CONTAINER(timer, struct repli_instance, timer);

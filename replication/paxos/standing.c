@@ -375,7 +375,7 @@ void repli_standing_interrupt(struct repl *repl, struct repli_instance *i,
     if (!s || (s->shared.phase == REPLI_STANDING_ACQUIRING && cause != REPLI_BY_WRITE))
         return;
 
-    /* A distant proposer needs longer than the lease of its promise, so it is given ever more. */
+    /* A distant proposer needs longer than its precedence lasts, so it is given ever more. */
     const uint64_t now_ns = repli_uptime(repl);
     if (cause == REPLI_BY_ACCEPT || now_ns > s->shared.contended_until_ns)
         s->shared.backoff_until_ns = s->interruptions = 0;

@@ -252,8 +252,8 @@ static uint64_t get_heartbeat_ns(const struct repli_txn *t)
            (decide_ns < t->precedence_ns ? decide_ns : t->precedence_ns);
 }
 
-/* Renews the leases of a large transaction until it has ended. One that waits for its client or for
- * a competitor keeps them only for `precedence_ns` after its last progress. */
+/* Renews the precedence of a large transaction until it has ended. One that waits for its client or
+ * for a competitor keeps it only for `precedence_ns` after its last progress. */
 static void on_heartbeat(struct repl *repl, struct repli_timer *timer)
 {
     const struct repli_txn *t = BASE_CONTAINER(timer, struct repli_txn, heartbeat);
@@ -637,7 +637,7 @@ static int send_request(struct repl *repl, struct repli_txn *t, struct repli_par
     if (!is_preparing(t) && t->phase != PHASE_CONFIRM)
         return repli_round_send_value(repl, r, REPL_VERB_PAXOS_ACCEPT, part->value);
 
-    /* A long lease would outlast this node, so heartbeats renew a shorter one. */
+    /* A long precedence would outlast this node, so heartbeats renew a shorter one. */
     const bool beats =
         t->precedence_ns > get_heartbeat_ns(t) && repl_has_feature(repl, REPL_FEATURE_SLOW_LINKS);
     if (beats)
@@ -744,7 +744,7 @@ static void on_rejected(struct repl *repl, struct repli_txn *t)
                               !r->outdated && t->effect == REPLI_EFFECT_NONE;
 
     /* The resolvers on several nodes all do the same work, so a loser ends. The acceptors start
-     * another unless the winner keeps its leases. All may lose at once, so one tries again. */
+     * another unless the winner keeps its precedence. All may lose at once, so one tries again. */
     if (!t->client && !r->outdated && (must_yield || is_large) && !is_first_replica(repl, t)) {
         repli_txn_end(t, BASE_OK);
         return;
@@ -855,7 +855,7 @@ static void on_response(struct repl *repl, struct repli_round *r)
         return;
 
     /* If the result depends on a straggler, a request for a new promise is treated as rejected,
-     * because it is cheap to repeat. Any other request waits for half a lease. */
+     * because it is cheap to repeat. Any other request waits for half of the precedence. */
     const bool is_agreed = repli_round_is_met(repl, r, &r->serial, repli_vote_agreed);
     const bool is_open =
         !is_agreed && repli_round_is_met(repl, r, &r->serial, repli_vote_may_agree);
@@ -906,7 +906,7 @@ void repli_txn_enter(struct repli_txn *t, enum repli_txn_phase phase)
     t->phase_count++;
     t->repeated = t->failed = NULL;
     repli_timer_disarm(repl, &t->straggler_timer);
-    if (repli_timer_is_armed(&t->heartbeat)) /* The length of the leases depends on the phase. */
+    if (repli_timer_is_armed(&t->heartbeat)) /* Its precedence depends on the phase. */
         repli_timer_arm_after(repl, &t->heartbeat, 0);
 
     const bool proposes = !is_preparing(t) && phase != PHASE_CONFIRM;

@@ -93,7 +93,7 @@ struct repli_txn {
     /* The current phase. Requests are sent to the parts in order. */
     enum repli_txn_phase phase;
     uint64_t ballot;        /* of the next PREPARE in a partition that has had none */
-    uint64_t precedence_ns; /* the lease that its PREPAREs request, before repli_paxos_scale() */
+    uint64_t precedence_ns; /* the length that its PREPAREs request, before repli_paxos_scale() */
     enum repli_priority priority;
     bool retries_in_place; /* a rejected PREPARE is repeated in its partition alone */
     int64_t since_us;      /* for the summaries; it precedes the time of the commit */

@@ -577,8 +577,8 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     return placement != NULL;
 }
 
-/* Requeues a copy whose records are incomplete. If it waits for a member that is down (UNAVAILABLE),
- * the reason is logged once a minute. */
+/* Requeues a copy whose records are incomplete. If it waits for a member that is down
+ * (UNAVAILABLE), the reason is logged once a minute. */
 static void retry_records(struct repl *repl, struct repli_copy *copy, int rc,
                           struct base_slice reason)
 {
@@ -621,8 +621,8 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
     /* Safeguard NO_RECORDS: A copy is ready only once it also has the done ballots of enough old
      * replicas.
      *
-     * Safeguard NO_WAIT_FOR_CHECK: This node checks for its own rollback as any source does, because
-     * it may be one. */
+     * Safeguard NO_WAIT_FOR_CHECK: This node checks for its own rollback as any source does,
+     * because it may be one. */
     struct base_err err = {0};
     const int rc = repli_rollback_check_source(repl, &err);
     if (rc == BASE_OK && has_enough_records(repl, copy, move)) {

@@ -4,7 +4,7 @@
  * Each ballot is one round of some proposer, which completes an open value or else proposes its
  * own. The value that ballot b proposes writes a row of its own, so a value and a table are both
  * sets of rows. A message that was sent stays deliverable, so it may be lost, late or duplicated.
- * The leases, the heartbeats and the waits of PREPAREs only delay messages, and therefore do not
+ * Precedence, heartbeats and the waits of PREPAREs only delay messages, and therefore do not
  * appear. Nor does the confirmation of an old vote, which delays or loses that vote. A round that
  * completes a value is deep, so the promises of the others need not contain its rows.
  *

@@ -346,8 +346,8 @@ TEST(commit_overwrites_later_timestamps)
     wt_end();
 }
 
-/* A rival waits for the paused transaction to commit, to commit after half of its lease, to grow,
- * to release its promise, or to lose it. */
+/* A rival waits for the paused transaction to commit, to commit after half of its precedence, to
+ * grow, to release its promise, or to lose it. */
 TEST_LOOP(rival_waits, 0, 5)
 {
     enum { COMMITS, RENEWS, GROWS, RELEASES, EXPIRES };
@@ -820,7 +820,7 @@ static void run_seed(uint64_t seed)
                 committed[j->c] += writes && rc == BASE_OK;
                 unknown[j->c] += writes && rc != BASE_OK && rc != BASE_E_UNAVAILABLE &&
                                  !strstr(j->transaction.outcome.err.text, "nothing was written");
-                /* Most pauses are brief, but some outlast their leases. */
+                /* Most pauses are brief, but some outlast their precedence. */
                 const uint64_t delay_ms = writes ? 100 : rng_one_in(&rng, 20) ? 1500 : 0;
                 due_ns[i] = w.now_ns + rng_below(&rng, delay_ms + 1) * CLUSTER_MS;
             }

@@ -254,7 +254,7 @@ TEST(level_all_after_a_restart)
 
 static void slow_links(struct cluster_options *o)
 {
-    o->delay_max_ns = 150 * CLUSTER_MS; /* longer than a lease, so that rounds interleave */
+    o->delay_max_ns = 150 * CLUSTER_MS; /* exceeds the precedence, so rounds interleave */
     o->config.conditional_timeout_ns = 20 * CLUSTER_S;
 }
 
@@ -573,8 +573,8 @@ TEST_LOOP(local_read_sees_the_write_after_a_power_cut, 0, 5)
     wt_end();
 }
 
-/* A round trip between the data centres outlasts the lease of a promise. Two proposers start at
- * various intervals, in one data centre or in both, and must not keep overtaking each other. */
+/* A round trip between the data centres outlasts the precedence of a promise. Two proposers start
+ * at various intervals, in one data centre or in both, and must not keep overtaking each other. */
 TEST_LOOP(distant_proposers_do_not_overtake_each_other_forever, 0, 4)
 {
     static const size_t coordinators[][2] = {{0, 0}, {0, 2}, {DC_CLIENT, DC_CLIENT}, {0, 1}};

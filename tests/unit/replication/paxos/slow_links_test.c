@@ -508,7 +508,7 @@ static void start_cluster_with_client(unsigned rf)
     ck_assert_int_eq(wt_put(coordinator, -2, 1, "small", BASE_CL_QUORUM), BASE_OK);
 }
 
-/* Returns whether a member has a value or a lease that would hold up another writer. */
+/* Returns whether a member has a value or a promise that would hold up another writer. */
 static bool is_any_partition_held(void)
 {
     for (size_t n = 0; n < w.options.nodes; n++)
