@@ -43,7 +43,8 @@ struct model_transaction {
     /* Majorities of the local data centre suffice, unless one of the tables is transactional. */
     bool local_serial;
     /* If the transaction writes nothing, a cluster keeps rivals away from its partitions for a
-     * short time, and sets `hold` to a number that identifies this hold. */
+     * short time, and sets `hold` to a number that identifies this hold. With several
+     * partitions of non-transactional tables, the rows of such a transaction are no snapshot. */
     bool pauses;
     size_t coming_len; /* bytes of the mutations that will take over that hold, if known, or 0 */
     /* On entry, the hold of an earlier transaction that this one takes over, or 0. A transaction

@@ -383,8 +383,7 @@ struct repl_config {
      * leases. */
     uint64_t schema_lease_ns;
     /* The factor for the precedence and the recovery delays of Paxos, which is 1 except in tests.
-     * It must be the same on all nodes, or a transaction that has committed may be reported as
-     * aborted. */
+     * It should be the same on all nodes, or some will resolve the live transactions of others. */
     unsigned lease_scale;
     unsigned num_tokens;
     uint64_t read_timeout_ns, range_timeout_ns, write_timeout_ns, conditional_timeout_ns,

@@ -273,29 +273,53 @@ bool repli_rollback_is_suspected(const struct repl *repl)
     return repl->rollback->detection || repl->rollback->awaited_count;
 }
 
-/* Returns whether this node and `member` are both previous replicas of a range that moves. */
-static bool shares_a_move(const struct repl *repl, int member)
+/* Returns whether the member is another node that has yet to say what it remembers. */
+static bool is_unchecked(const struct repl *repl, int member)
+{
+    const struct base_uuid host_id = repl->ring->members[member].host_id;
+    const struct peer *peer = repl->rollback->peers;
+    while (peer && !base_uuid_equal(peer->host_id, host_id))
+        peer = peer->next;
+    return !repli_is_self(repl, host_id) && !(peer && peer->is_checked);
+}
+
+/* Returns whether this node and its unchecked or lost co-replicas are a majority of `set`, or of its
+ * members in `dc` unless that is NULL. No checked member need then have seen this node's vote. */
+static bool is_unchecked_majority(const struct repl *repl, const struct ring_set *set,
+                                  const struct base_slice *dc)
+{
+    unsigned all = set->lost, silent = set->lost + 1u;
+    for (uint16_t i = 0; i < set->count; i++) {
+        if (dc && !base_slice_equal(repl->ring->members[set->members[i]].dc, *dc))
+            continue;
+        all++;
+        silent += is_unchecked(repl, set->members[i]);
+    }
+    return 2 * silent > all;
+}
+
+/* Returns whether `member` may be the only one that knows of a vote in a range that now moves. */
+static bool may_be_only_witness(const struct repl *repl, int member)
 {
     const struct ring_state *ring = repl->ring;
+    const bool is_local = base_slice_equal(ring->members[member].dc, repl->config.dc);
     const int self = repli_self_index(repl);
+
     for (const struct ring_moves *g = ring->moves; g < ring->moves + ring->moves_count; g++)
-        for (size_t i = 0; i < g->count; i++)
-            if (ring_set_has(&g->moves[i].from, self) && ring_set_has(&g->moves[i].from, member))
+        for (const struct ring_move *m = g->moves; m < g->moves + g->count; m++)
+            if (ring_set_has(&m->from, self) && ring_set_has(&m->from, member) &&
+                (is_unchecked_majority(repl, &m->from, NULL) ||
+                 (is_local && is_unchecked_majority(repl, &m->from, &repl->config.dc))))
                 return true;
     return false;
 }
 
 int repli_rollback_find_unchecked(const struct repl *repl)
 {
-    for (int i = 0; is_active(repl) && i < (int)repl->ring->member_count; i++) {
-        const struct ring_member *m = &repl->ring->members[i];
-        if (m->gone || m->excluded || repli_is_self(repl, m->host_id))
-            continue;
-
-        const struct peer *peer = get_peer(repl->rollback, m->host_id);
-        if ((!peer || !peer->is_checked) && (repli_is_leaving(repl) || shares_a_move(repl, i)))
+    for (int i = 0; repl->rollback && i < (int)repl->ring->member_count; i++)
+        if (!repl->ring->members[i].gone && !repl->ring->members[i].excluded &&
+            is_unchecked(repl, i) && (repli_is_leaving(repl) || may_be_only_witness(repl, i)))
             return i;
-    }
     return -1;
 }
 
@@ -309,7 +333,7 @@ int repli_rollback_check_source(struct repl *repl, struct base_err *err)
     if (repl_is_alive(repl, m->host_id))
         return base_err_set(err, BASE_E_BUSY, "this node is still checking for a rollback");
     return base_err_set(err, BASE_E_UNAVAILABLE,
-                        "%.*s has been down since another replica started, and may be the only "
+                        "%.*s has been down since this node started, and may be the only "
                         "one with some writes; start it, or remove it with `ringlet removenode`",
                         BASE_SLICE_ARG(m->address));
 }

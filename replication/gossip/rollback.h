@@ -19,9 +19,10 @@ bool repli_rollback_is_suspected(const struct repl *repl);
 /* Returns the ring index of a member that this node must ask before it hands over a range, or -1 if
  * there is none. Such a member has not told this node since its start what it remembers.
  *
- * The previous replicas of this node's moving ranges count, because its votes formed majorities
- * with theirs. If this node is leaving, all members count, because nobody can detect its rollback
- * afterwards. Members that were removed or excluded from repair never count. */
+ * A previous replica of a moving range counts if this node could have formed a majority, global or
+ * local, with such members alone. For example, one counts among three replicas, but not among five.
+ * If this node is leaving, all members count, because nobody can detect its rollback afterwards.
+ * Members that were removed or excluded from repair never count. */
 int repli_rollback_find_unchecked(const struct repl *repl);
 
 /* Returns OK if there is no such member, and BUSY if it is alive and about to respond. If it is

@@ -402,6 +402,10 @@ static void handle_accept(struct repl *repl, struct repli_paxos_request *request
     else
         repli_standing_interrupt(repl, i, REPLI_BY_ACCEPT);
 
+    /* This comes after the promise, because a resumed read may lead to a local PREPARE. */
+    if (i->state == REPLI_VALUE_WRITTEN)
+        repli_paxos_resume_reads(repl, &i->reads);
+
     request->store_op.rc = rc;
     request->store_op.accepted_epoch = request->epoch;
     request->accepted_ns = repli_now(repl);

@@ -99,9 +99,8 @@ void repli_paxos_handle_records(struct repl *repl, struct repl_inbound *in)
         return;
     }
 
-    /* Safeguard NO_WAIT_FOR_CHECK: A source answers the last request of a copy only after it has
-     * checked with the members that could prove its rollback. A later detection would not make the
-     * new replica copy again. */
+    /* Safeguard NO_WAIT_FOR_CHECK: The records are refused like the rows while this node has not
+     * ruled out its rollback, because it may have restarted since it served the rows. */
     struct base_err err = {0};
     const int rc = repli_rollback_check_source(repl, &err);
     if (rc != BASE_OK) {

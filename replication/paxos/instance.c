@@ -186,9 +186,6 @@ bool repli_instance_accept(struct repl *repl, struct repli_instance *i, uint64_t
 
     repli_instance_set_state(repl, i, is_written ? REPLI_VALUE_WRITTEN : REPLI_VALUE_UNDECIDED);
     repli_scheduler_on_accepted(repl, i, value, is_repeated);
-    if (is_written)
-        repli_paxos_resume_reads(repl, &i->reads);
-
     repli_scheduler_arm_timer(repl, i);
     return true;
 }

@@ -431,7 +431,7 @@ static inline struct base_slice repli_instance_pkey(const struct repli_instance 
     return base_slice(instance->pkey, instance->pkey_len);
 }
 /* Records an accepted value in memory. Copies `bytes` unless `shared` holds them. Returns false if
- * memory runs out. */
+ * memory runs out. If the value needs no write, the caller must resume the instance's `reads`. */
 BASE_MUST bool repli_instance_accept(struct repl *repl, struct repli_instance *instance,
                                      uint64_t ballot, struct base_shared *shared,
                                      struct base_slice bytes, const struct repli_value *value);

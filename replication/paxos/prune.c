@@ -175,7 +175,7 @@ static void finish_prune_write(struct repl_store_op *op)
     struct prune_write *prune_write = BASE_CONTAINER(op, struct prune_write, store_op);
     for (size_t n = 0; n < prune_write->instance_count; n++) {
         struct repli_instance *i = prune_write->instances[n];
-        BASE_ASSERT(i->busy > 0 && i->done > 0);
+        BASE_ASSERT(i->busy > 0);
         i->busy--;
         if (op->rc != BASE_OK) {
             i->is_done_unrecorded = true;

@@ -257,7 +257,6 @@ void repli_round_next_ballot(struct repl *repl, struct repli_round *r)
 {
     r->previous_ballot = r->ballot;
     r->ballot = repli_paxos_pick_ballot(repl, r->highest_rejected);
-    BASE_ASSERT(r->ballot > r->highest_rejected);
 }
 
 /* Counting votes. */

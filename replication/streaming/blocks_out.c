@@ -211,12 +211,13 @@ static int check_open_request(struct repl *repl, struct task *task,
 
     /* Safeguard NO_ROLLBACK_REFUSAL: A node that has detected its rollback exports nothing.
      *
-     * Safeguard NO_WAIT_FOR_CHECK: A starting node exports nothing while it checks for one. */
+     * Safeguard NO_WAIT_FOR_CHECK: Nor does one that has yet to rule a rollback out. */
     if (repl_is_rolled_back(repl))
         return base_err_set(err, BASE_E_CONDITION,
                             "this node runs on an old copy of its data directory");
     if (repli_rollback_is_checking(repl))
         return base_err_set(err, BASE_E_BUSY, "this node is still checking for a rollback");
+    BASE_TRY(repli_rollback_check_source(repl, err));
 
     const struct ring_placement *placement = repl_placement(repl, table->keyspace);
     if (!placement)

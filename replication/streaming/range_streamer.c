@@ -37,7 +37,6 @@
 #include "base/consistency.h"
 #include "replication/core/fences.h"
 #include "replication/gossip/gossip.h"
-#include "replication/gossip/rollback.h"
 #include "replication/replication.h"
 #include "replication/streaming/copy.h"
 #include "ring/members.h"
@@ -54,7 +53,6 @@
 #define HEALING_POLL_NS UINT64_C(500000000)
 #define ROLLBACK_POLL_NS UINT64_C(500000000)
 #define RECORDS_RETRY_NS UINT64_C(100000000)
-#define WARNING_INTERVAL_NS UINT64_C(60000000000)
 
 static void schedule_queued_copies(struct repl *repl);
 
@@ -577,19 +575,6 @@ static bool has_enough_records(struct repl *repl, const struct repli_copy *copy,
     return placement != NULL;
 }
 
-/* Requeues a copy whose records are incomplete. If it waits for a member that is down
- * (UNAVAILABLE), the reason is logged once a minute. */
-static void retry_records(struct repl *repl, struct repli_copy *copy, int rc,
-                          struct base_slice reason)
-{
-    if (rc == BASE_E_UNAVAILABLE && reason.len && repli_now(repl) >= repl->streaming->warn_at_ns) {
-        repl->streaming->warn_at_ns = repli_now(repl) + WARNING_INTERVAL_NS;
-        base_logf(repl->ports.log, BASE_LOG_WARN, "the ranges of keyspace %.*s cannot move: %.*s",
-                  BASE_SLICE_ARG(copy->scan.keyspace), BASE_SLICE_ARG(reason));
-    }
-    requeue(copy);
-}
-
 /* Requests the next page of Paxos records from a live previous replica. If none is left, makes the
  * copy ready, or requeues it if the records are insufficient. */
 static void request_records(struct repl *repl, struct repli_timer *timer)
@@ -619,18 +604,13 @@ static void request_records(struct repl *repl, struct repli_timer *timer)
     }
 
     /* Safeguard NO_RECORDS: A copy is ready only once it also has the done ballots of enough old
-     * replicas.
-     *
-     * Safeguard NO_WAIT_FOR_CHECK: This node checks for its own rollback as any source does,
-     * because it may be one. */
-    struct base_err err = {0};
-    const int rc = repli_rollback_check_source(repl, &err);
-    if (rc == BASE_OK && has_enough_records(repl, copy, move)) {
+     * replicas. */
+    if (has_enough_records(repl, copy, move)) {
         repl->streaming->active--;
         set_ready(repl, copy);
         schedule_queued_copies(repl);
     } else {
-        retry_records(repl, copy, rc, base_slice_str(err.text));
+        requeue(copy);
     }
 }
 
@@ -676,10 +656,7 @@ static void handle_records_reply(struct repl *repl, struct repli_call *call, int
         repl->paxos_hooks->decode_records(repl, copy->scan.keyspace,
                                           base_slice(in.next, base_reader_left(&in)), &copy->group,
                                           &count) != BASE_OK) {
-        struct base_slice detail, reason = {0};
-        if (rc != BASE_OK && reply)
-            (void)repli_failure_get(reply, &detail, &reason);
-        retry_records(repl, copy, rc, reason);
+        requeue(copy);
         return;
     }
 

@@ -4,6 +4,7 @@
 
 #include "base/consistency.h"
 #include "model/schema/change.h"
+#include "replication/gossip/rollback.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
@@ -519,19 +520,34 @@ TEST_LOOP(a_move_awaits_the_observer_of_a_rollback, 0, 4)
     wt_end();
 }
 
-/* The new replicas have read nodes 2 and 4, which seemed to be a quorum. If _i is 1, node 2 is down
- * again before it can refuse a request, so only gossip reports its rollback. */
+/* Node 2 has not heard from node 5, but cannot have formed a majority with it alone. */
+TEST(a_source_does_not_await_a_distant_minority)
+{
+    start_cluster("3", "3");
+    kill_nodes(1 << 2 | 1 << 5);
+    start_nodes(1 << 2);
+    set_factors("2", "3");
+    cluster_run(&w, CLUSTER_S);
+    ck_assert_uint_gt(repl_ring(w.nodes[2].repl)->moves_count, 0);
+    ck_assert_int_eq(repli_rollback_find_unchecked(w.nodes[2].repl), -1);
+    wt_end();
+}
+
+/* The new replicas have read nodes 2 and 4, which seemed to be a quorum, because only node 5 knows
+ * better. If _i is 1, node 2 is down again before it can refuse a request, so only gossip reports
+ * its rollback. */
 TEST_LOOP(a_late_detection_restarts_a_copy_by_rows, 0, 2)
 {
     start_cluster("3", "0");
     write_without(1 << 2 | 1 << 4, BASE_CL_ONE);
-    roll_back_unnoticed(2, 0);
+    roll_back_unnoticed(2, 5);
+    kill_nodes(1 << 0);
     w.options.lost_verb = REPL_VERB_PAXOS_RECORDS;
     set_factors("0", "3");
     cluster_run(&w, 60 * CLUSTER_S);
     ck_assert(has_a_row(1));
 
-    start_nodes(1 << 0);
+    start_nodes(1 << 0 | 1 << 5);
     cluster_run(&w, 5 * CLUSTER_S);
     kill_nodes(_i ? 1 << 2 : 0);
     w.options.lost_verb = 0;
