@@ -1,14 +1,16 @@
 #!/bin/bash
 # Runs Apache Cassandra 5 or 6 on loopback, as a reference for tests and benchmarks. It needs JDK 17 and Maven
 # (openjdk-17-jdk-headless, maven), and keeps the jars and data in $RINGLET_CACHE (default ~/.cache/ringlet).
-#   bench/cassandra.sh start        Download the jars if needed, start a node and wait until it accepts clients.
+#   bench/cassandra.sh fetch        Download the jars, unless they are in the cache.
+#   bench/cassandra.sh start        Do that, start a node and wait until it accepts clients.
 #   bench/cassandra.sh stop         Stop the node.
 #   bench/cassandra.sh clear        Stop the node and delete its data.
 #   bench/cassandra.sh pid          Print the node's process ID.
 #   bench/cassandra.sh compare [N]  Run `ringlet stress` with N operations (default 300000) against Cassandra and then
 #                                   Ringlet, each with an empty directory. Print throughput, server CPU time and latency.
 # The node uses a periodic commit log, 16 tokens and no authenticator by default. These environment variables apply:
-#   CASSANDRA_VERSION  The release to run (default 5.0.9). With 6.0-alpha2, transactions are enabled.
+#   CASSANDRA_VERSION  The release to run (default 5.0.9). With 6.0-alpha2, transactions are enabled, and cursor
+#                      compaction is disabled, because it deletes live rows and reverses ties there.
 #   ADDRESS, PORT      The CQL address (default 127.0.0.1 and 9042).
 #   HEAP               The JVM's heap (default 1G, or 2G for compare).
 #   LATEST=1           Use the trie memtables and BTI SSTables of cassandra_latest.yaml.
@@ -29,6 +31,9 @@ port=${PORT:-9042}
 run=$cache/cassandra-run-$address-$port
 here=$(cd "$(dirname "$0")/.." && pwd)
 ringlet=${RINGLET:-$here/build/ringlet}
+
+# Cassandra 5 does not run on a later JDK, which may be the default one.
+java=$(ls /usr/lib/jvm/java-17-openjdk-*/bin/java 2>/dev/null | head -1)
 
 say() { printf '%s\n' "$*" >&2; }
 
@@ -86,7 +91,10 @@ sstable:
   selected_format: bti
 storage_compatibility_mode: NONE
 YAML
-    [ "${version%%.*}" -lt 6 ] || echo "accord: {enabled: true}" >>"$run/conf/cassandra.yaml"
+    [ "${version%%.*}" -lt 6 ] || cat >>"$run/conf/cassandra.yaml" <<YAML
+accord: {enabled: true}
+cursor_compaction_enabled: false
+YAML
     [ -z "${PAXOS:-}" ] || echo "paxos_variant: $PAXOS" >>"$run/conf/cassandra.yaml"
     [ -z "${PATIENT:-}" ] || for request in read range write counter_write truncate ''; do
         echo "${request:+${request}_}request_timeout: 60s" >>"$run/conf/cassandra.yaml"
@@ -134,7 +142,7 @@ start() {
     options+=(${JVM_OPTS:-})
     heap=${HEAP:-1G}
     cd "$run"
-    setsid java "${options[@]}" "-Xms$heap" "-Xmx$heap" -Xss256k -XX:+UseG1GC -XX:MaxGCPauseMillis=300 -XX:+ParallelRefProcEnabled \
+    setsid "${java:-java}" "${options[@]}" "-Xms$heap" "-Xmx$heap" -Xss256k -XX:+UseG1GC -XX:MaxGCPauseMillis=300 -XX:+ParallelRefProcEnabled \
         -XX:+AlwaysPreTouch -XX:+UseTLAB -XX:+UseNUMA -Djava.net.preferIPv4Stack=true \
         -Djdk.attach.allowAttachSelf=true "-javaagent:$(echo "$lib"/jars/jamm-*.jar)" -ea:org.apache.cassandra... -da:net.openhft... \
         -Dcassandra.storagedir="$run" -Dcassandra.config="file://$run/conf/cassandra.yaml" -Dlogback.configurationFile="file://$run/conf/logback.xml" \
@@ -142,7 +150,7 @@ start() {
         -Djava.io.tmpdir="$run" -Dio.netty.tryReflectionSetAccessible=true \
         -cp "$run/conf:$lib/jars/*" org.apache.cassandra.service.CassandraDaemon >"$run/log/out" 2>&1 </dev/null &
     echo $! >"$run/pid"
-    for ((i = 0; i < 600; i++)); do
+    for ((i = 0; i < 3000; i++)); do
         listening && { say "Apache Cassandra $version on $address:$port, process $(cat "$run/pid")"; return; }
         running || break
         sleep 0.2
@@ -216,6 +224,7 @@ compare() {
 }
 
 case ${1:-} in
+fetch) fetch ;;
 start) start ;;
 pid) cat "$run/pid" ;;
 clear) stop && rm -rf "$run" ;;
