@@ -161,6 +161,21 @@ static int set_consistency(struct vtabi_write *w)
 
 /* Reading the existing row. */
 
+/* Completes `cmd` and opens a read of the row in `range`, or of the partition's first row if the
+ * bounds are empty. `cmd` and `range` must outlive the read. */
+static int open_row_read(struct vtabi_write *w, struct base_slice pkey,
+                         const struct model_range *range, struct model_read *cmd,
+                         struct node_read **read)
+{
+    const int consistency = w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency;
+    cmd->table_id = w->schema->id;
+    cmd->epoch = w->binding->schema->epoch;
+    cmd->pkey = pkey;
+    cmd->slices = range->lo.len ? (struct model_slices){range, 1} : model_slices_all;
+    cmd->row_limit = 1;
+    return node_read_open(w->table->link->session, w->schema, cmd, consistency, read, w->err);
+}
+
 /* Reads the live row with this key, or the partition's static row if `ckey` is empty, and sets
  * *found. Expiry is evaluated at `now_s`, or at the current time if that is 0. The caller must call
  * close_probe_read() when it has finished with the row. */
@@ -177,15 +192,8 @@ static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slic
     cmd->prefers_own_writes = !w->has_writetime && (protection == NODE_PROTECT_RECORD ||
                                                     protection == NODE_PROTECT_VALUES);
     cmd->now_s = now_s;
-    cmd->table_id = w->schema->id;
-    cmd->epoch = w->binding->schema->epoch;
-    cmd->pkey = pkey;
-    cmd->slices = ckey.len ? (struct model_slices){&link->probe_range, 1} : model_slices_all;
-    cmd->row_limit = 1;
 
-    int rc = node_read_open(link->session, w->schema, cmd,
-                            w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency,
-                            &link->probe, w->err);
+    int rc = open_row_read(w, pkey, &link->probe_range, cmd, &link->probe);
     link->is_probe_open = rc == BASE_OK;
 
     if (rc == BASE_OK)
@@ -326,6 +334,8 @@ static int build_ckey(struct vtabi_write *w)
     return model_ckey_end(MODEL_KEY_AT, &b->ckey);
 }
 
+/* Builds the key with -0.0 for each zero whose bit is set in `negative_zeros`. The partition key's
+ * zeros have the lowest bits. */
 static int build_signed_key(struct vtabi_write *w, bool is_static, unsigned negative_zeros)
 {
     w->zero_count = 0;
@@ -335,33 +345,41 @@ static int build_signed_key(struct vtabi_write *w, bool is_static, unsigned nega
     return is_static ? BASE_OK : build_ckey(w);
 }
 
-/* Sets *found if a row has the key that has been built. Unlike probe(), it leaves w->old valid. */
-static int find_built_key(struct vtabi_write *w, bool *found)
+/* Builds a key as build_signed_key() does, and sets *found if that row exists, or anything in that
+ * partition if `is_static` is set. A role that may not read the table finds nothing. Unlike
+ * probe(), it leaves w->old valid. */
+static int find_signed_key(struct vtabi_write *w, bool is_static, unsigned negative_zeros,
+                           bool *found)
 {
-    const struct model_range range = {base_buf_view(&w->writer->ckey),
-                                      base_buf_view(&w->writer->ckey)};
-    struct model_read cmd = MODEL_READ_INIT;
-    cmd.table_id = w->schema->id;
-    cmd.epoch = w->binding->schema->epoch;
-    cmd.pkey = base_buf_view(&w->writer->pkey);
-    cmd.slices = (struct model_slices){&range, 1};
-    cmd.row_limit = 1;
+    BASE_TRY(build_signed_key(w, is_static, negative_zeros));
 
+    const struct base_slice ckey = base_buf_view(&w->writer->ckey);
+    const struct model_range range = {ckey, ckey};
+    struct model_read cmd = MODEL_READ_INIT;
     struct node_read *read = NULL;
     struct model_live_row live;
-    int rc =
-        node_read_open(w->table->link->session, w->schema, &cmd,
-                       w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency, &read, w->err);
+    int rc = open_row_read(w, base_buf_view(&w->writer->pkey), &range, &cmd, &read);
     if (rc == BASE_OK)
         rc = node_read_next(read, &live, w->err);
+
     *found = rc == BASE_OK && live.pkey.len;
     node_read_free(read);
-    return rc;
+    return rc == BASE_E_UNAUTHORIZED ? BASE_OK : rc;
+}
+
+/* Looks for a row or partition whose key has -0.0 for some of the zeros in the key that has been
+ * built. Sets *signs to its `negative_zeros`, or to 0 if there is none. */
+static int find_negative_zeros(struct vtabi_write *w, bool is_static, unsigned *signs)
+{
+    bool found = false;
+    for (*signs = 1u << w->zero_count; !found && --*signs;)
+        BASE_TRY(find_signed_key(w, is_static, *signs, &found));
+    return BASE_OK;
 }
 
 /* Builds the new row's key, without a clustering key if `is_static` is set. NUMERIC has only one
- * zero, but releases up to 0.8.0 could store it as -0.0. If such a row exists, the key is its key,
- * unless it would move an updated row. A role that may not read the table writes 0.0. */
+ * zero, but CQL and releases up to 0.8.0 can store it as -0.0. The key takes the signs of such a
+ * row, unless that would move an updated row, or else those of such a partition. */
 static int build_key(struct vtabi_write *w, bool is_static)
 {
     BASE_TRY(build_signed_key(w, is_static, 0));
@@ -370,14 +388,19 @@ static int build_key(struct vtabi_write *w, bool is_static)
          base_slice_equal(base_buf_view(&w->writer->ckey), w->old->live.ckey)))
         return BASE_OK;
 
-    for (unsigned signs = (1u << w->zero_count) - 1; signs; signs--) {
-        bool found;
-        BASE_TRY(build_signed_key(w, is_static, signs));
-        const int rc = find_built_key(w, &found);
-        if (found || (rc != BASE_OK && rc != BASE_E_UNAUTHORIZED))
-            return rc;
+    unsigned signs;
+    bool has_positive = false;
+    BASE_TRY(find_negative_zeros(w, is_static, &signs));
+
+    /* The row must share the static values of an old partition. But if the partition with 0.0
+     * exists too, it may already have this row. */
+    if (!signs && !is_static && w->schema->clustering_count) {
+        BASE_TRY(build_signed_key(w, true, 0));
+        BASE_TRY(find_negative_zeros(w, true, &signs));
+        if (signs)
+            BASE_TRY(find_signed_key(w, true, 0, &has_positive));
     }
-    return build_signed_key(w, is_static, 0);
+    return build_signed_key(w, is_static, has_positive ? 0 : signs);
 }
 
 /* Appends a mutation for the row and static row that have been built. */
@@ -857,7 +880,7 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
 /* Returns INVALID if the statement changes the key of a row that has only static values. */
 static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice pkey)
 {
-    int rc = build_pkey(w);
+    int rc = build_key(w, true);
     bool moves = !base_slice_equal(base_buf_view(&w->writer->pkey), pkey);
     for (size_t i = 0; i < w->schema->clustering_count; i++)
         moves |= sqlite3_value_type(w->argv[w->binding->clustering[i]]) != SQLITE_NULL;
