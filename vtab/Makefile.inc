@@ -131,7 +131,9 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/write_barrier.c \
 	vtab/sqlite/write_barrier.h \
 	vtab/write/cells.c \
+	vtab/write/constraints.c \
 	vtab/write/insert_checks.c \
+	vtab/write/keys.c \
 	vtab/write/update.c \
 	vtab/write/write.h \
 	vtab/write/write_times.c

@@ -1,6 +1,6 @@
 /* INSERT, UPDATE and DELETE (xUpdate). Each call writes one row as one mutation, or as two if the
- * row's key changes. The file is not split, because an UPDATE of the key is a DELETE and an
- * INSERT, and uses the steps of both.
+ * row's key changes. The three statements share this file, because an UPDATE of the key is a DELETE
+ * and an INSERT, and uses the steps of both.
  *
  * ringlet_key is the hidden column that holds a row's encoded partition key and clustering key. A
  * row "moves" when an UPDATE changes its primary key.
@@ -25,92 +25,11 @@
 #include "base/consistency.h"
 #include "model/row/cell_times.h"
 #include "model/row/mutation.h"
-#include "model/schema/sql_definition.h"
 #include "model/type/key.h"
 #include "node/buffer/deletion_runs.h"
 #include "vtab/connection/txn.h"
 
-#define NEGATIVE_ZEROS_MAX 4 /* of one key; each doubles the rows that build_key() looks for */
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
-
-static int fail_column(const struct vtabi_write *w, int column, const char *text)
-{
-    return base_err_set(w->err, BASE_E_INVALID, "%s.%.*s: %s", w->table->name,
-                        BASE_SLICE_ARG(vtabi_column_name(w->table, column)), text);
-}
-
-/* Marks the error as a constraint violation, to which a conflict clause such as OR IGNORE applies.
- * `sqlite_rc` is SQLITE_CONSTRAINT or one of its extended codes. Returns `rc`. */
-static int fail_constraint(struct vtabi_write *w, int sqlite_rc, int rc)
-{
-    w->sqlite_rc = sqlite_rc;
-    return rc;
-}
-
-static int fail_not_null(struct vtabi_write *w, struct base_slice name)
-{
-    return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL,
-                           base_err_set(w->err, BASE_E_INVALID,
-                                        "NOT NULL constraint failed: %s.%.*s", w->table->name,
-                                        BASE_SLICE_ARG(name)));
-}
-
-/* Returns a constraint error, with SQLite's message, if the statement would write NULL to a NOT
- * NULL column. An INSERT without its integer key is left to fail_missing_key(), because SQLite
- * would generate that key even if it is NOT NULL. */
-static int check_not_null(struct vtabi_write *w)
-{
-    for (int i = 0; w->table->has_not_null && i < w->table->column_count; i++) {
-        const int column = i + w->table->first_user_column;
-        if (w->table->declared[i].is_not_null && w->binding->columns[column] &&
-            !(w->insert && column == w->table->sql_key_column &&
-              strcmp(w->table->declared[i].sql_type, "INTEGER") == 0) &&
-            vtabi_is_assigned(w, column) && vtabi_is_new_value_null(w, column))
-            return fail_not_null(w, vtabi_column_name(w->table, column));
-    }
-    return BASE_OK;
-}
-
-/* Applies the constraint that the schema has for `c`, if the statement assigns that column. */
-static int check_column(struct vtabi_write *w, const struct model_column *c)
-{
-    const int column = w->binding->declared_by_id[c->id]; /* negative if it was added later */
-    struct model_sql_value sql = {.kind = MODEL_SQL_NULL};
-    struct model_check_term term;
-
-    if (column < 0 ? !w->insert : !vtabi_is_assigned(w, column))
-        return BASE_OK;
-    if (column >= 0)
-        vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == MODEL_SQL_NULL && model_check_is_not_null(c))
-        return fail_not_null(w, c->name);
-    if (sql.kind == MODEL_SQL_NULL)
-        return BASE_OK;
-
-    base_buf_reset(&w->writer->value);
-    BASE_TRY(vtabi_serialize_new_value(w, column, &sql));
-    const int rc = model_check_find_violation(w->schema, c, base_buf_view(&w->writer->value), NULL,
-                                              &term, w->err);
-    if (rc != BASE_E_INVALID)
-        return rc;
-
-    const struct sql_check *check = sql_find_check(vtabi_get_declaration(w->table, c), &term);
-    if (check)
-        base_err_set(w->err, rc, "CHECK constraint failed: %.*s", BASE_SLICE_ARG(check->label));
-    return fail_constraint(w, SQLITE_CONSTRAINT_CHECK, rc);
-}
-
-/* Applies the constraints of the schema. The rows must have been built, so that OR IGNORE cannot
- * hide a value that its type refuses. */
-static int check_constraints(struct vtabi_write *w)
-{
-    for (size_t i = 0; i < w->schema->column_count; i++) {
-        const struct model_column *c = &w->schema->columns[i];
-        if (c->check.len && (c->kind != MODEL_COLUMN_REGULAR || w->writer->row.len))
-            BASE_TRY(check_column(w, c));
-    }
-    return BASE_OK;
-}
 
 /* Consistency levels. */
 
@@ -159,249 +78,7 @@ static int set_consistency(struct vtabi_write *w)
     return BASE_OK;
 }
 
-/* Reading the existing row. */
-
-/* Completes `cmd` and opens a read of the row in `range`, or of the partition's first row if the
- * bounds are empty. `cmd` and `range` must outlive the read. */
-static int open_row_read(struct vtabi_write *w, struct base_slice pkey,
-                         const struct model_range *range, struct model_read *cmd,
-                         struct node_read **read)
-{
-    const int consistency = w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency;
-    cmd->table_id = w->schema->id;
-    cmd->epoch = w->binding->schema->epoch;
-    cmd->pkey = pkey;
-    cmd->slices = range->lo.len ? (struct model_slices){range, 1} : model_slices_all;
-    cmd->row_limit = 1;
-    return node_read_open(w->table->link->session, w->schema, cmd, consistency, read, w->err);
-}
-
-/* Reads the live row with this key, or the partition's static row if `ckey` is empty, and sets
- * *found. Expiry is evaluated at `now_s`, or at the current time if that is 0. The caller must call
- * close_probe_read() when it has finished with the row. */
-static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
-                 int64_t now_s, struct model_live_row *live, bool *found)
-{
-    struct vtabi_link *link = w->table->link;
-    struct model_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
-
-    link->probe_range = (struct model_range){ckey, ckey};
-    *cmd = MODEL_READ_INIT;
-    cmd->times = true; /* if the row moves, its cells keep their expiry times */
-    const enum node_protection protection = node_txn_get_protection(link->session, w->schema);
-    cmd->prefers_own_writes = !w->has_writetime && (protection == NODE_PROTECT_RECORD ||
-                                                    protection == NODE_PROTECT_VALUES);
-    cmd->now_s = now_s;
-
-    int rc = open_row_read(w, pkey, &link->probe_range, cmd, &link->probe);
-    link->is_probe_open = rc == BASE_OK;
-
-    if (rc == BASE_OK)
-        rc = node_read_next(link->probe, live, w->err);
-    *found = rc == BASE_OK && live->pkey.len && (ckey.len || live->static_row.len);
-    return rc; /* the read stays open until close_probe_read() */
-}
-
-static void close_probe_read(struct vtabi_write *w)
-{
-    if (w->table->link->is_probe_open)
-        node_read_close(w->table->link->probe);
-    w->table->link->is_probe_open = false;
-}
-
-/* Keys. */
-
-/* Returns `rc`, the error of a row that lacks a part of its key. INSERT OR IGNORE does not skip
- * such a row, which an ordinary table would store, under a generated key if it is an integer. */
-static int fail_missing_key(struct vtabi_write *w, int rc)
-{
-    if (w->insert && w->conflict == SQLITE_IGNORE)
-        return rc;
-    return fail_constraint(w, SQLITE_CONSTRAINT_NOTNULL, rc);
-}
-
-/* Appends the value of a key column of the new row to the writer's `value` buffer. If the statement
- * does not assign the column, the value comes from the old row. */
-static int put_key_value(struct vtabi_write *w, int column)
-{
-    const struct model_column *c = vtabi_write_get_column(w, column);
-    struct model_sql_value sql;
-    struct base_slice value;
-    uint8_t scratch[sizeof(uint64_t)];
-
-    if (w->old && !vtabi_is_assigned(w, column)) {
-        bool present;
-        BASE_TRY(vtabi_row_get_value(w->old, c, &value, &present, w->err));
-        return base_buf_put_slice(&w->writer->value, value);
-    }
-
-    /* NUMERIC has only one zero. */
-    const bool is_numeric =
-        w->table->declared[column - w->table->first_user_column].format == SQL_FORMAT_NUMBER;
-    if (!is_numeric && vtabi_value_serialize_quick(
-                           w->argv[column], vtabi_get_sql_type(w->binding, c), scratch, &value))
-        return base_buf_put_slice(&w->writer->value, value);
-
-    vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == MODEL_SQL_NULL)
-        return fail_missing_key(
-            w, fail_column(w, column,
-                           c->kind == MODEL_COLUMN_PARTITION_KEY
-                               ? "a partition key column cannot be NULL; supply a value. For "
-                                 "generated keys, " SQL_KEY_ADVICE
-                               : "a clustering column cannot be NULL; supply a value"));
-
-    struct base_buf *out = &w->writer->value;
-    const size_t start = out->len;
-    const int rc = vtabi_serialize_new_value(w, column, &sql);
-    if (rc != BASE_OK)
-        return vtabi_wrap_write_error(w, column, rc);
-
-    if (is_numeric && c->type->kind == MODEL_TYPE_DOUBLE && out->len == start + sizeof(double) &&
-        !base_get_be64(out->data + start) && w->zero_count < NEGATIVE_ZEROS_MAX)
-        out->data[start] = (uint8_t)((w->negative_zeros >> w->zero_count++ & 1) << 7);
-    return BASE_OK;
-}
-
-/* Builds the new row's partition key in the writer: serialized in `pk`, and with its token in
- * `pkey`. */
-static int build_pkey(struct vtabi_write *w)
-{
-    struct vtabi_writer *b = w->writer;
-    size_t n = w->schema->partition_key_count;
-    struct base_slice inline_values[8], *values = inline_values;
-    size_t inline_ends[8], *ends = inline_ends;
-    int rc = BASE_OK;
-
-    if (n > BASE_COUNT(inline_values)) {
-        values = sqlite3_malloc64(n * (sizeof values[0] + sizeof ends[0]));
-        if (!values)
-            return BASE_E_NOMEM;
-        ends = (size_t *)(void *)(values + n);
-    }
-
-    /* The buffer may move as it grows, so the slices are made when it is complete. */
-    base_buf_reset(&b->value);
-    for (size_t i = 0; rc == BASE_OK && i < n; i++) {
-        rc = put_key_value(w, w->binding->partition[i]);
-        ends[i] = b->value.len;
-    }
-    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
-        values[i] = base_slice(b->value.data + from, ends[i] - from);
-
-    base_buf_reset(&b->pk);
-    base_buf_reset(&b->pkey);
-    if (rc == BASE_OK) {
-        rc = model_pk_compose(values, n, &b->pk, w->err);
-        if (rc == BASE_OK)
-            rc = model_pkey_put(base_buf_view(&b->pk), &b->pkey);
-        else
-            rc = base_err_wrap(w->err, rc, "%s", w->table->name);
-    }
-
-    if (values != inline_values)
-        sqlite3_free(values);
-    return rc;
-}
-
-/* Builds the new row's clustering key. If its encoding is lossy, as for the decimal 1.50, also
- * keeps the values as written in `originals`. */
-static int build_ckey(struct vtabi_write *w)
-{
-    struct vtabi_writer *b = w->writer;
-    bool exact = true;
-    size_t len = 0;
-
-    base_buf_reset(&b->ckey);
-    base_buf_reset(&b->originals);
-    for (size_t i = 0; i < w->schema->clustering_count; i++) {
-        int column = w->binding->clustering[i];
-        const struct model_column *c = vtabi_write_get_column(w, column);
-        base_buf_reset(&b->value);
-        BASE_TRY(put_key_value(w, column));
-        len += b->value.len;
-        BASE_TRY(model_key_check_length(len, w->err));
-
-        const int rc = model_ckey_put(c->type, c->descending, base_buf_view(&b->value), &b->ckey,
-                                      &exact, w->err);
-        if (rc != BASE_OK)
-            return vtabi_wrap_write_error(w, column, rc);
-        BASE_TRY(base_buf_put_bytes(&b->originals, base_buf_view(&b->value)));
-    }
-
-    if (exact)
-        base_buf_reset(&b->originals);
-    return model_ckey_end(MODEL_KEY_AT, &b->ckey);
-}
-
-/* Builds the key with -0.0 for each zero whose bit is set in `negative_zeros`. The partition key's
- * zeros have the lowest bits. */
-static int build_signed_key(struct vtabi_write *w, bool is_static, unsigned negative_zeros)
-{
-    w->zero_count = 0;
-    w->negative_zeros = negative_zeros;
-    base_buf_reset(&w->writer->ckey);
-    BASE_TRY(build_pkey(w));
-    return is_static ? BASE_OK : build_ckey(w);
-}
-
-/* Builds a key as build_signed_key() does, and sets *found if that row exists, or anything in that
- * partition if `is_static` is set. A role that may not read the table finds nothing. Unlike
- * probe(), it leaves w->old valid. */
-static int find_signed_key(struct vtabi_write *w, bool is_static, unsigned negative_zeros,
-                           bool *found)
-{
-    BASE_TRY(build_signed_key(w, is_static, negative_zeros));
-
-    const struct base_slice ckey = base_buf_view(&w->writer->ckey);
-    const struct model_range range = {ckey, ckey};
-    struct model_read cmd = MODEL_READ_INIT;
-    struct node_read *read = NULL;
-    struct model_live_row live;
-    int rc = open_row_read(w, base_buf_view(&w->writer->pkey), &range, &cmd, &read);
-    if (rc == BASE_OK)
-        rc = node_read_next(read, &live, w->err);
-
-    *found = rc == BASE_OK && live.pkey.len;
-    node_read_free(read);
-    return rc == BASE_E_UNAUTHORIZED ? BASE_OK : rc;
-}
-
-/* Looks for a row or partition whose key has -0.0 for some of the zeros in the key that has been
- * built. Sets *signs to its `negative_zeros`, or to 0 if there is none. */
-static int find_negative_zeros(struct vtabi_write *w, bool is_static, unsigned *signs)
-{
-    bool found = false;
-    for (*signs = 1u << w->zero_count; !found && --*signs;)
-        BASE_TRY(find_signed_key(w, is_static, *signs, &found));
-    return BASE_OK;
-}
-
-/* Builds the new row's key, without a clustering key if `is_static` is set. NUMERIC has only one
- * zero, but CQL and releases up to 0.8.0 can store it as -0.0. The key takes the signs of such a
- * row, unless that would move an updated row, or else those of such a partition. */
-static int build_key(struct vtabi_write *w, bool is_static)
-{
-    BASE_TRY(build_signed_key(w, is_static, 0));
-    if (BASE_LIKELY(!w->zero_count) ||
-        (w->old && base_slice_equal(base_buf_view(&w->writer->pkey), w->old->live.pkey) &&
-         base_slice_equal(base_buf_view(&w->writer->ckey), w->old->live.ckey)))
-        return BASE_OK;
-
-    unsigned signs;
-    bool has_positive = false;
-    BASE_TRY(find_negative_zeros(w, is_static, &signs));
-
-    /* The row must share the static values of an old partition. But if the partition with 0.0
-     * exists too, it may already have this row. */
-    if (!signs && !is_static && w->schema->clustering_count) {
-        BASE_TRY(build_signed_key(w, true, 0));
-        BASE_TRY(find_negative_zeros(w, true, &signs));
-        if (signs)
-            BASE_TRY(find_signed_key(w, true, 0, &has_positive));
-    }
-    return build_signed_key(w, is_static, has_positive ? 0 : signs);
-}
+/* Mutations. */
 
 /* Appends a mutation for the row and static row that have been built. */
 static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
@@ -445,22 +122,15 @@ static int submit_mutations(struct vtabi_write *w, size_t count)
 
 /* INSERT. */
 
-/* Returns the constraint error for a primary key that exists, with SQLite's message. */
-static int fail_duplicate_key(struct vtabi_write *w)
-{
-    return fail_constraint(w, SQLITE_CONSTRAINT_PRIMARYKEY,
-                           vtabi_report_duplicate_key(w->table, w->err));
-}
-
 /* Returns a constraint error if the row exists. */
 static int check_absent(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey)
 {
     struct model_live_row live;
     bool found = false;
-    int rc = probe(w, pkey, ckey, 0, &live, &found);
-    close_probe_read(w);
+    int rc = vtabi_probe(w, pkey, ckey, 0, &live, &found);
+    vtabi_close_probe(w);
     if (rc == BASE_OK && found)
-        return fail_duplicate_key(w);
+        return vtabi_refuse_duplicate_key(w);
     return rc;
 }
 
@@ -477,7 +147,7 @@ static int submit_if_absent(struct vtabi_write *w)
     table->wrote = true;
     int rc = node_insert_if_absent(table->link->session, w->schema, &spec, flags, w->err);
     if (rc == BASE_E_CONDITION)
-        return fail_duplicate_key(w);
+        return vtabi_refuse_duplicate_key(w);
     return rc;
 }
 
@@ -506,8 +176,8 @@ static int check_replaceable(struct vtabi_write *w)
     struct model_cell cell;
     bool found;
 
-    int rc = probe(w, base_buf_view(&w->writer->pkey), base_buf_view(&w->writer->ckey), 0, &live,
-                   &found);
+    int rc = vtabi_probe(w, base_buf_view(&w->writer->pkey), base_buf_view(&w->writer->ckey), 0,
+                         &live, &found);
     if (found && model_row_decode(live.row, &head))
         for (struct model_cells it = model_cells_begin(&head);
              rc == BASE_OK && model_cells_next(&it, &cell) > 0;) {
@@ -521,7 +191,7 @@ static int check_replaceable(struct vtabi_write *w)
                                   w->table->name, BASE_SLICE_ARG(c->name));
         }
 
-    close_probe_read(w);
+    vtabi_close_probe(w);
     return rc;
 }
 
@@ -553,7 +223,7 @@ static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struc
     struct model_live_row live;
     struct base_slice stored = {0};
     bool found;
-    int rc = probe(w, base_buf_view(&w->writer->pkey), ckey, 0, &live, &found);
+    int rc = vtabi_probe(w, base_buf_view(&w->writer->pkey), ckey, 0, &live, &found);
     if (found)
         stored = ckey.len ? live.row : live.static_row;
 
@@ -561,7 +231,7 @@ static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struc
     if (rc == BASE_OK)
         rc = model_cell_times_apply(w->schema, times.bytes, base_buf_view(row), stored,
                                     vtabi_write_get_now_s(w), result);
-    close_probe_read(w);
+    vtabi_close_probe(w);
     BASE_TRY(rc);
 
     base_buf_reset(row);
@@ -584,25 +254,24 @@ static int insert(struct vtabi_write *w)
 
     BASE_TRY(vtabi_check_assignable(w));
     BASE_TRY(vtabi_check_counter_insert(w));
-    BASE_TRY(check_not_null(w));
+    BASE_TRY(vtabi_check_not_null(w));
 
     BASE_TRY(set_consistency(w));
     BASE_TRY(vtabi_set_write_times(w));
 
     base_buf_reset(&b->row);
     base_buf_reset(&b->originals);
-    BASE_TRY(build_key(w, is_static));
+    BASE_TRY(vtabi_build_key(w, is_static));
 
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
     if (!is_static)
         BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
 
-    if (w->schema->has_checks)
-        BASE_TRY(check_constraints(w));
+    BASE_TRY(vtabi_check_constraints(w));
     if (w->binding->has_undeclared && get_new_row_extent(w) == VTABI_REPLACING_ROW && !is_static)
         BASE_TRY(check_replaceable(w));
     if (is_static && !wrote_static)
-        return fail_missing_key(
+        return vtabi_refuse_missing_key(
             w, base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT requires the clustering columns or a static column",
                             w->table->name));
@@ -653,42 +322,6 @@ static int refuse_ignored_returning(struct vtabi_write *w, int rc)
 
 /* DELETE. */
 
-/* Builds ringlet_key in the writer's `old_key` from the value of the table's only key column. */
-static int encode_sql_key(struct vtabi_write *w, sqlite3_value *key_argument)
-{
-    struct vtabi_writer *b = w->writer;
-    struct model_sql_value sql;
-    vtabi_value_get(key_argument, &sql);
-    base_buf_reset(&b->value);
-    BASE_TRY(vtabi_serialize_key(vtabi_get_sql_type(w->binding, w->schema->columns), &sql,
-                                 &b->value, w->err));
-    BASE_TRY(model_pkey_put(base_buf_view(&b->value), &b->old_key));
-    return model_ckey_end(MODEL_KEY_AT, &b->old_key);
-}
-
-/* Splits the key of the row to change into the partition key and the clustering key, which are
- * contiguous. Returns INVALID if it is malformed. */
-static int split_key(struct vtabi_write *w, sqlite3_value *key_argument, struct base_slice *pkey,
-                     struct base_slice *ckey)
-{
-    base_buf_reset(&w->writer->old_key);
-    int rc;
-    if (w->table->sql_key_column >= 0)
-        rc = encode_sql_key(w, key_argument);
-    else
-        rc = vtabi_value_decode_hex(key_argument, &w->writer->old_key);
-    if (rc != BASE_OK && rc != BASE_E_INVALID)
-        return rc;
-
-    const struct base_slice key = base_buf_view(&w->writer->old_key);
-    const size_t len = rc == BASE_OK && key.len ? model_pkey_len(key) : 0;
-    if (len == 0)
-        return base_err_set(w->err, BASE_E_INVALID, "%s: invalid row key", w->table->name);
-    *pkey = base_slice(key.data, len);
-    *ckey = base_slice(key.data + len, key.len - len);
-    return BASE_OK;
-}
-
 static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 {
     struct base_slice pkey, ckey;
@@ -699,7 +332,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
                             "will never be used again",
                             w->table->name);
 
-    BASE_TRY(split_key(w, key_argument, &pkey, &ckey));
+    BASE_TRY(vtabi_split_key(w, key_argument, &pkey, &ckey));
     BASE_TRY(set_consistency(w));
     w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
     if (ckey.len)
@@ -826,11 +459,10 @@ static int move_row(struct vtabi_write *w, struct base_slice old_pkey, struct ba
 
     BASE_TRY(vtabi_build_static_row(w, &wrote));
     BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
-    if (w->schema->has_checks)
-        BASE_TRY(check_constraints(w));
+    BASE_TRY(vtabi_check_constraints(w));
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
 
-    close_probe_read(w); /* the old row is no longer needed */
+    vtabi_close_probe(w); /* the old row is no longer needed */
     if (w->conflict == SQLITE_REPLACE)
         BASE_TRY(remember_replaced(w));
     else
@@ -867,8 +499,7 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
                             "and not together with ttl; use INSERT",
                             w->table->name);
 
-    if (w->schema->has_checks)
-        BASE_TRY(check_constraints(w));
+    BASE_TRY(vtabi_check_constraints(w));
 
     if (wrote || wrote_static) {
         BASE_TRY(put_mutation(w, pkey, ckey));
@@ -880,7 +511,7 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
 /* Returns INVALID if the statement changes the key of a row that has only static values. */
 static int check_static_row_keeps_key(struct vtabi_write *w, struct base_slice pkey)
 {
-    int rc = build_key(w, true);
+    int rc = vtabi_build_key(w, true);
     bool moves = !base_slice_equal(base_buf_view(&w->writer->pkey), pkey);
     for (size_t i = 0; i < w->schema->clustering_count; i++)
         moves |= sqlite3_value_type(w->argv[w->binding->clustering[i]]) != SQLITE_NULL;
@@ -905,7 +536,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
         return update_in_place(w, pkey, ckey, VTABI_ASSIGNED_COLUMNS);
     }
 
-    BASE_TRY(build_key(w, false));
+    BASE_TRY(vtabi_build_key(w, false));
     if (!base_slice_equal(base_buf_view(&b->pkey), pkey) ||
         !base_slice_equal(base_buf_view(&b->ckey), ckey))
         return move_row(w, pkey, ckey);
@@ -943,7 +574,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     struct vtabi_row old;
     bool found;
     BASE_TRY(vtabi_row_init(&old, w->binding));
-    int rc = probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
+    int rc = vtabi_probe(w, pkey, ckey, get_last_live_s(w, ckey), &old.live, &found);
     w->old = &old;
 
     /* A vanished row is skipped, unless the write was to renew it or depends on the read. */
@@ -955,7 +586,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
                           "the statement again",
                           w->table->name);
 
-    close_probe_read(w);
+    vtabi_close_probe(w);
     w->old = NULL;
     vtabi_row_fini(&old);
     return rc;
@@ -1040,7 +671,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
     struct base_slice pkey, ckey;
     bool is_repeated = false;
 
-    BASE_TRY(split_key(w, old_key, &pkey, &ckey));
+    BASE_TRY(vtabi_split_key(w, old_key, &pkey, &ckey));
     w->old_pkey = pkey;
     BASE_TRY(split_row_image(w));
 
@@ -1056,7 +687,7 @@ static int update_row(struct vtabi_write *w, sqlite3_value *old_key, sqlite3_val
         BASE_TRY(check_not_replaced(w, base_slice(pkey.data, pkey.len + ckey.len)));
     BASE_TRY(vtabi_check_assignable(w));
     if (!is_repeated)
-        BASE_TRY(check_not_null(w));
+        BASE_TRY(vtabi_check_not_null(w));
 
     BASE_TRY(set_consistency(w));
     base_buf_reset(&w->writer->originals);
@@ -1149,7 +780,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     /* An earlier row whose key exists would have failed first. */
     if (table->link->defers_inserts && !table->link->has_nested_write && rc != BASE_E_CONDITION &&
         node_txn_has_duplicate(table->link->session))
-        rc = fail_duplicate_key(&w);
+        rc = vtabi_refuse_duplicate_key(&w);
     int sqlite_rc = vtabi_report_status(vtab, rc, &err);
     return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
 }

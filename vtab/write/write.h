@@ -106,6 +106,41 @@ BASE_MUST int vtabi_build_static_deletion(struct vtabi_write *w);
  * all its counters are NULL. Other tables always pass. */
 BASE_MUST int vtabi_check_counter_insert(struct vtabi_write *w);
 
+/* keys.c. */
+
+/* Builds the new row's key, without a clustering key if `is_static` is set. NUMERIC has only one
+ * zero, but CQL and releases up to 0.8.0 can store it as -0.0. The key takes the signs of such a
+ * row, unless that would move an updated row, or else those of such a partition. The result is in
+ * the writer, and w->consistency must be set. Returns INVALID if a value is NULL or unsuitable, or
+ * the error of a read. */
+BASE_MUST int vtabi_build_key(struct vtabi_write *w, bool is_static);
+/* Splits the key of the row to change into the partition key and the clustering key, which are
+ * contiguous in the writer's `old_key`. Returns INVALID if it is malformed. */
+BASE_MUST int vtabi_split_key(struct vtabi_write *w, sqlite3_value *key_argument,
+                              struct base_slice *pkey, struct base_slice *ckey);
+/* Reads the live row with this key, or the partition's static row if `ckey` is empty, and sets
+ * *found. Expiry is evaluated at `now_s`, or at the current time if that is 0. The caller must call
+ * vtabi_close_probe() when it has finished with the row. */
+BASE_MUST int vtabi_probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
+                          int64_t now_s, struct model_live_row *live, bool *found);
+/* Closes the read of vtabi_probe(), if it is open. */
+void vtabi_close_probe(struct vtabi_write *w);
+
+/* constraints.c. A violation sets w->sqlite_rc. */
+
+/* Returns a constraint error, with SQLite's message, if the statement would write NULL to a NOT
+ * NULL column. An INSERT without its integer key is left to vtabi_refuse_missing_key(),
+ * because SQLite would generate that key even if it is NOT NULL. */
+BASE_MUST int vtabi_check_not_null(struct vtabi_write *w);
+/* Applies the constraints of the schema. The rows must have been built, so that OR IGNORE cannot
+ * hide a value that its type refuses. */
+BASE_MUST int vtabi_check_constraints(struct vtabi_write *w);
+/* Returns `rc`, the error of a row that lacks a part of its key. INSERT OR IGNORE does not skip
+ * such a row, which an ordinary table would store, under a generated key if it is an integer. */
+BASE_MUST int vtabi_refuse_missing_key(struct vtabi_write *w, int rc);
+/* Returns the constraint error for a primary key that exists, with SQLite's message. */
+BASE_MUST int vtabi_refuse_duplicate_key(struct vtabi_write *w);
+
 /* write_times.c. */
 
 /* Returns the value that the statement assigns to a hidden column, or NULL if it assigns none. In
