@@ -44,10 +44,12 @@ libvtab_la_SOURCES = \
 	vtab/functions/eponymous.c \
 	vtab/functions/functions.c \
 	vtab/functions/functions.h \
+	vtab/functions/import.c \
 	vtab/functions/push.c \
 	vtab/functions/query.c \
 	vtab/functions/reflection.c \
 	vtab/functions/scan.c \
+	vtab/functions/script.c \
 	vtab/functions/table_function.c \
 	vtab/plan/comparisons.c \
 	vtab/plan/constraints.c \

@@ -1,36 +1,29 @@
 /* The extension's SQL functions. Those that access files or change state are SQLITE_DIRECTONLY, so
- * the views and triggers of an untrusted database cannot call them. The file is not split, because
- * one table registers its static functions, and states which SQL may call each of them.
+ * the views and triggers of an untrusted database cannot call them. One table registers them all,
+ * and states which SQL may call each. For a large function, this file only checks the arguments and
+ * sets the result, and import.c, script.c, push.c or query.c does the work.
  *
  * The host is the extension's state for one SQLite connection. A link is a data directory or
  * cluster as one SQLite connection uses it. */
 #include "vtab/functions/functions.h"
 #include "base/scoped.h"
-#include "model/schema/database.h"
-#include "model/schema/sql_definition.h"
 #include "model/sql/text/times.h"
 #include "model/sql/text/token.h"
 #include "vtab/backup/backup.h"
 #include "vtab/pages/vfs.h"
-#include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/time.h"
 
-#include <errno.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #include "config.h"
 
 #include "base/consistency.h"
-#include "cql/cql.h"
 #include "features/admin/admin.h"
 #include "features/cdc/cdc.h"
 #include "node/query/keyspace.h"
-#include "node/query/verdicts.h"
 #include "vtab/connection/open.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/alter.h"
-#include "vtab/schema/mirror.h"
 #include "vtab/schema/owned.h"
 
 /* One call of a function. If the function fails, call_function() replaces its result with the
@@ -136,73 +129,18 @@ static int alter_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
-static int read_file(const char *path, struct base_buf *out, struct base_err *err)
-{
-    FILE *file = fopen(path, "re");
-    int rc = BASE_OK;
-    if (!file)
-        return base_err_set(err, base_err_from_errno(errno), "%s: %s", path, strerror(errno));
-    for (size_t n = 1; rc == BASE_OK && n;) {
-        rc = base_buf_reserve(out, 65536);
-        n = rc == BASE_OK ? fread(out->data + out->len, 1, 65536, file) : 0;
-        out->len += n;
-    }
-    if (rc == BASE_OK && ferror(file))
-        rc = base_err_set(err, BASE_E_IO, "%s: %s", path, strerror(errno));
-    else if (rc != BASE_OK)
-        rc = base_err_set(err, rc, "%s: %s", path, base_err_describe(rc));
-    fclose(file);
-    return rc;
-}
-
-/* Returns true if the text has only whitespace and semicolons. cql_split() can return such a piece,
- * which holds no statement. */
-static bool is_blank(struct base_slice text)
-{
-    for (size_t i = 0; i < text.len; i++)
-        if (!strchr(" \t\r\n;", text.data[i]))
-            return false;
-    return true;
-}
-
-/* Executes the script's CQL statements until one fails, and makes their number the result. `path`
- * is used in error messages. */
-static int run_script(struct call *call, const char *path, struct base_slice script,
-                      struct base_err *err)
-{
-    size_t len;
-    int count = 0, line = 1;
-
-    while ((len = cql_split(script)) > 0) {
-        struct base_slice statement = base_slice(script.data, len);
-        bool has_rows;
-        base_buf_reset(&call->out);
-        if (!is_blank(statement)) {
-            int rc = vtabi_run_cql(call->host, statement, 0, NULL, &call->out, &has_rows, err);
-            if (rc != BASE_OK)
-                return base_err_wrap(err, rc, "%s, statement at line %d", path, line);
-            count++;
-        }
-
-        for (size_t i = 0; i < len; i++)
-            line += script.data[i] == '\n';
-        script = base_slice(script.data + len, script.len - len);
-    }
-
-    sqlite3_result_int(call->context, count);
-    return BASE_OK;
-}
-
 /* Implements ringlet_source(file), which executes a CQL script and returns the number of
  * statements. */
 static int source_function(struct call *call, struct base_err *err)
 {
-    BASE_AUTO_BUF(script, VTABI_BUF_MAX);
+    int count;
     const char *path = location_argument(call->argv[0]);
     if (!path)
         return base_err_set(err, BASE_E_INVALID, "ringlet_source(file)");
-    BASE_TRY(read_file(path, &script, err));
-    return run_script(call, path, base_buf_view(&script), err);
+
+    BASE_TRY(vtabi_run_script(call->host, path, &count, err));
+    sqlite3_result_int(call->context, count);
+    return BASE_OK;
 }
 
 /* The session. */
@@ -552,210 +490,10 @@ static int nodetool_function(struct call *call, struct base_err *err)
     return return_output(call, MODEL_SQL_JSON);
 }
 
-/* The SQL function ringlet_import. ringlet_import('lab') creates a virtual table lab.<table> for
- * every table of the keyspace, in an attached in-memory database of that name. A later call adds
- * new tables, recreates those whose columns have changed, and drops those that no longer exist. */
-
-/* Attaches an in-memory database as `name`, unless one is attached already. Returns EXISTS if the
- * name is main, temp or that of a database file. */
-static int attach_memory_database(const struct vtabi_host *host, const char *name,
-                                  struct base_err *err)
-{
-    sqlite3 *db = host->db;
-    const char *file = sqlite3_db_filename(db, name);
-    if (!file && sqlite3_stricmp(name, "temp") != 0)
-        return vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name);
-
-    /* SQLite ignores the case of a schema's name, but two keyspaces may differ only in case. */
-    const char *schema;
-    bool is_other = false;
-    for (int i = 0; (schema = vtabi_get_schema_name(db, i)); i++)
-        is_other |= sqlite3_stricmp(schema, name) == 0 && strcmp(schema, name) != 0;
-
-    if (is_other || (file && file[0]) || sqlite3_stricmp(name, "main") == 0 ||
-        sqlite3_stricmp(name, "temp") == 0 || vtabi_is_partitioned_schema(host, name))
-        return base_err_set(
-            err, BASE_E_EXISTS,
-            "a database is already attached as %s; detach it, or attach the tables individually",
-            name);
-    return BASE_OK;
-}
-
-/* Tests whether an imported table declares exactly the columns of `table`, in the order of ids, and
- * from the definition that it stores. */
-static bool has_same_columns(const struct vtabi_table *imported, const struct model_table *table)
-{
-    int count = 0;
-    if (!base_slice_equal(imported->definition_declared, model_table_get_sql_definition(table)))
-        return false;
-    for (uint32_t id = 0; id < table->next_column_id; id++) {
-        const struct model_column *column = model_table_column_by_id(table, id);
-        if (!column || model_sql_is_hidden_column(column))
-            continue;
-        if (count == imported->column_count)
-            return false;
-        const struct sql_declared_column *declared = &imported->declared[count++];
-        if (!base_slice_equal(declared->name, column->name) ||
-            !vtabi_is_declared_as(declared, column->type))
-            return false;
-    }
-    return count == imported->column_count;
-}
-
-/* Returns the Ringlet table of this name, or NULL. Preparing a statement makes SQLite connect the
- * table. */
-static struct vtabi_table *connect_table(struct vtabi_host *host, const char *schema,
-                                         const char *name)
-{
-    sqlite3_stmt *statement;
-    const bool exists = vtabi_prepare(host->db, &statement, NULL, "SELECT 1 FROM \"%w\".\"%w\"",
-                                      schema, name) == BASE_OK;
-    sqlite3_finalize(statement);
-    return exists ? vtabi_table_find(host, schema, name) : NULL;
-}
-
-/* Creates the virtual table for `table`, or recreates it if its columns have changed. */
-static int import_table(struct vtabi_host *host, const char *schema,
-                        const struct model_table *table, struct base_err *err)
-{
-    char *name = vtabi_strdup(table->name);
-    if (!name)
-        return base_err_no_memory(err, NULL);
-    const struct vtabi_table *imported = connect_table(host, schema, name);
-    const bool keep = imported && has_same_columns(imported, table);
-    int rc = BASE_OK;
-    if (imported && !keep)
-        rc = vtabi_exec(host->db, err, "DROP TABLE \"%w\".\"%w\"", schema, name);
-    else if (!imported) /* See import_verdict(). IF EXISTS would find an alias. */
-        rc = vtabi_exec(
-            host->db, err,
-            "CREATE VIEW IF NOT EXISTS \"%w\".\"%w\" AS SELECT 1; DROP VIEW \"%w\".\"%w\"", schema,
-            name, schema, name);
-    if (rc == BASE_OK && !keep)
-        rc = vtabi_exec(host->db, err,
-                        "CREATE VIRTUAL TABLE \"%w\".\"%w\" USING ringlet(\"%.*w\".\"%w\")", schema,
-                        name, BASE_SLICE_ARG(table->keyspace), name);
-    sqlite3_free(name);
-    return rc;
-}
-
-/* Drops the imported tables whose CQL tables no longer exist. */
-static int drop_obsolete_tables(sqlite3 *db, const char *schema,
-                                const struct model_keyspace *keyspace,
-                                const struct model_schema *snapshot, struct base_err *err)
-{
-    sqlite3_stmt *statement;
-    BASE_TRY(vtabi_prepare(db, &statement, err,
-                           "SELECT name FROM \"%w\".sqlite_schema WHERE type = 'table' AND sql "
-                           "LIKE '%%USING ringlet(%%'",
-                           schema));
-
-    sqlite3_str *drops = sqlite3_str_new(NULL);
-    while (sqlite3_step(statement) == SQLITE_ROW) {
-        const char *name = (const char *)sqlite3_column_text(statement, 0);
-        if (!model_schema_table(snapshot, keyspace->name, base_slice_str(name)))
-            sqlite3_str_appendf(drops, "DROP TABLE \"%w\".\"%w\";", schema, name);
-    }
-    sqlite3_finalize(statement);
-
-    int rc = sqlite3_str_errcode(drops) == SQLITE_OK ? BASE_OK : BASE_E_NOMEM;
-    if (rc == BASE_OK && sqlite3_str_length(drops))
-        rc = vtabi_exec(db, err, "%s", sqlite3_str_value(drops));
-    sqlite3_free(sqlite3_str_finish(drops));
-    return rc;
-}
-
-/* Appends the qualified names of the keyspace's tables, as in "lab.readings, lab.stations". */
-static int put_table_names(const struct model_keyspace *keyspace, struct base_buf *out)
-{
-    for (size_t i = 0; i < keyspace->table_count; i++)
-        if (!model_is_database_table(keyspace->tables[i]->name))
-            BASE_TRY(base_buf_printf(out, "%s%.*s.%.*s", out->len ? ", " : "",
-                                     BASE_SLICE_ARG(keyspace->name),
-                                     BASE_SLICE_ARG(keyspace->tables[i]->name)));
-    return BASE_OK;
-}
-
-/* Returns true if a table of the keyspace stores no definition, like those of release 0.3.0. */
-static bool lacks_definitions(struct node *node, const char *name)
-{
-    struct model_schema *schema = node_schema(node);
-    const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
-    bool is_missing = false;
-    for (size_t i = 0; keyspace && i < keyspace->table_count; i++)
-        is_missing |= !model_table_get_sql_definition(keyspace->tables[i]).len;
-    model_schema_release(schema);
-    return is_missing;
-}
-
-struct import {
-    sqlite3 *db;
-    struct base_buf *names;
-};
-
-/* Adds a table that SQL cannot serve to the result of the struct import at `ctx`. An unusable view
- * takes its place, so that the error of each statement on it includes the reason. */
-static int import_verdict(void *ctx, const struct node_verdict *v, struct base_err *err)
-{
-    const struct import *import = ctx;
-    if (!v->is_missing || !v->has_rows)
-        return BASE_OK;
-
-    BASE_TRY(base_buf_printf(import->names, "%sSQL cannot serve %.*s.%.*s: %s",
-                             import->names->len ? "; " : "", BASE_SLICE_ARG(v->keyspace),
-                             BASE_SLICE_ARG(v->name), v->reason));
-    return vtabi_exec(
-        import->db, err, "CREATE VIEW IF NOT EXISTS \"%.*w\".\"%.*w\" AS " VTABI_UNSERVED_QUERY,
-        BASE_SLICE_ARG(v->keyspace), BASE_SLICE_ARG(v->name), BASE_SLICE_ARG(v->name), v->reason);
-}
-
-/* Imports all tables of the keyspace `name` and appends their qualified names to `names`. */
-static int import_keyspace(struct vtabi_host *host, const char *name, struct base_buf *names,
-                           struct base_err *err)
-{
-    struct vtabi_link *link;
-
-    BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
-    if (vtabi_link_can(link, VTABI_ALTER_LOCALLY) && lacks_definitions(link->node, name))
-        vtabi_store_definitions(link, "main");
-
-    struct model_schema *schema = node_schema(link->node);
-    const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
-    int rc = keyspace ? attach_memory_database(host, name, err)
-                      : base_err_set(err, BASE_E_NOTFOUND,
-                                     "ringlet_import: keyspace %s does not exist in %s; "
-                                     "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
-                                     name, link->dir);
-    rc = vtabi_suggest_connect(link, rc, err);
-
-    for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
-        struct node_verdict verdict;
-        if (vtabi_is_ambiguous(keyspace, keyspace->tables[i], &verdict))
-            rc = import_verdict(&(struct import){host->db, names}, &verdict, err);
-        else if (!model_is_database_table(keyspace->tables[i]->name))
-            rc = import_table(host, name, keyspace->tables[i], err);
-    }
-    if (rc == BASE_OK)
-        rc = drop_obsolete_tables(host->db, name, keyspace, schema, err);
-    if (rc == BASE_E_READONLY)
-        base_err_wrap(err, rc,
-                      "ringlet_import: SQLite refuses to create tables in schema %s (turn PRAGMA "
-                      "query_only off for the call, or create virtual tables in temp)",
-                      name);
-
-    if (rc == BASE_OK)
-        rc = put_table_names(keyspace, names);
-    if (rc == BASE_OK)
-        rc = node_list_verdicts(link->session, keyspace->name, import_verdict,
-                                &(struct import){host->db, names}, err);
-    model_schema_release(schema);
-    return rc;
-}
-
 static int import_function(struct call *call, struct base_err *err)
 {
     const char *name = (const char *)sqlite3_value_text(call->argv[0]);
-    BASE_TRY(import_keyspace(call->host, name ? name : "", &call->out, err));
+    BASE_TRY(vtabi_import_keyspace(call->host, name ? name : "", &call->out, err));
     return return_output(call, MODEL_SQL_TEXT);
 }
 
@@ -824,12 +562,12 @@ static struct vtabi_table *resolve_table(struct vtabi_host *host, const char *na
             break;
         if (sqlite3_table_column_metadata(host->db, schema, name, NULL, NULL, NULL, NULL, NULL,
                                           NULL) == SQLITE_OK)
-            return connect_table(host, schema, name);
+            return vtabi_connect_table(host, schema, name);
     }
 
     const char *dot = strchr(name, '.');
     char *schema = dot ? sqlite3_mprintf("%.*s", (int)(dot - name), name) : NULL;
-    struct vtabi_table *table = schema ? connect_table(host, schema, dot + 1) : NULL;
+    struct vtabi_table *table = schema ? vtabi_connect_table(host, schema, dot + 1) : NULL;
     sqlite3_free(schema);
     return table;
 }

@@ -89,6 +89,25 @@ int vtabi_eponymous_register(struct vtabi_host *host);
  * already has. Returns an SQLite result code. */
 int vtabi_cql_names_register(struct vtabi_host *host);
 
+/* import.c. */
+
+/* Imports all tables of the keyspace `name` and appends their qualified names to `names`, followed
+ * by the reasons for those that SQL cannot serve. Returns NOTFOUND if there is no such keyspace, or
+ * EXISTS if another database has its name. */
+BASE_MUST int vtabi_import_keyspace(struct vtabi_host *host, const char *name,
+                                    struct base_buf *names, struct base_err *err);
+/* Returns the Ringlet table of this name, or NULL. Preparing a statement makes SQLite connect the
+ * table. */
+struct vtabi_table *vtabi_connect_table(struct vtabi_host *host, const char *schema,
+                                        const char *name);
+
+/* script.c. */
+
+/* Executes the CQL statements in the file at `path` on the default link until one fails, and sets
+ * *count to the number that have succeeded. The error of a statement names its file and line. */
+BASE_MUST int vtabi_run_script(struct vtabi_host *host, const char *path, int *count,
+                               struct base_err *err);
+
 /* push.c. */
 
 /* Implements ringlet_push(), whose `registration` keeps the target. `options` are the arguments
