@@ -36,7 +36,7 @@ static int get_blob(struct cursor *c, int column, struct model_sql_value *out, s
     int vector = table->first_user_column;
     while (table->declared[vector - table->first_user_column].blob_column != column)
         vector++;
-    if (c->run.notes_values)
+    if (c->route.notes_values)
         BASE_TRY(vtabi_cursor_note_value(c, vector, err));
     return vtabi_row_get_sql_value(&c->row, c->binding->columns[vector], SQL_FORMAT_BLOB, out, err);
 }
@@ -65,8 +65,8 @@ static int get_value(struct cursor *c, int column, struct model_sql_value *out,
         return BASE_OK;
     case VTABI_CONSISTENCY:
         *out = (struct model_sql_value){.kind = MODEL_SQL_NULL};
-        if (c->run.consistency_value)
-            vtabi_value_get(c->run.consistency_value, out);
+        if (c->route.consistency_value)
+            vtabi_value_get(c->route.consistency_value, out);
         return BASE_OK;
     default:
         return get_ttl_or_writetime(c, kind == VTABI_TTL, out, err);
@@ -344,7 +344,7 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
     int rc = BASE_OK;
     if (c->row.vectors.count)
         rc = vtabi_row_prepare_batch_column(&c->row, table, column, &err);
-    else if (c->run.notes_values)
+    else if (c->route.notes_values)
         rc = vtabi_cursor_note_value(c, column, &err);
     if (rc != BASE_OK)
         return vtabi_report_status(&table->base, rc, &err);
@@ -364,7 +364,7 @@ int vtabi_cursor_column(sqlite3_vtab_cursor *cursor, sqlite3_context *context, i
         if (column < row->batch_column_count &&
             row->batch_columns[column].number == row->vectors.number)
             return result_in_batch(c, context, column);
-    } else if (!c->table->joined && !c->run.notes_values && !row->live.values) {
+    } else if (!c->table->joined && !c->route.notes_values && !row->live.values) {
         return c->outputs[column].decode(c, context, column);
     }
     return result_column(c, context, column);

@@ -43,7 +43,7 @@ static bool is_range_of_delete(const struct cursor *c)
  * one. */
 static bool can_use_batches(const struct cursor *c)
 {
-    return c->cmd.omits_values && c->row.projection.supports_batches && !c->run.notes_values &&
+    return c->cmd.omits_values && c->row.projection.supports_batches && !c->route.notes_values &&
            c->plan.kind != VTABI_PLAN_KEY && c->run.visited_rows_max == UINT64_MAX &&
            (c->row.vectors.accepts_spans ||
             c->plan.prefix_count < c->binding->table->clustering_count);
@@ -53,42 +53,42 @@ void vtabi_command_reset(struct cursor *c)
 {
     const struct model_table *table = c->binding->table;
     const enum node_protection protection = node_txn_get_protection(c->link->session, table);
-    struct vtabi_run *run = &c->run;
+    struct vtabi_route *route = &c->route;
     BASE_ASSERT(!c->part); /* README.md, invariant 2 */
 
-    run->consistency = c->table->host->consistency;
-    run->has_snapshot = protection == NODE_PROTECT_SNAPSHOT;
-    run->notes_values = protection == NODE_PROTECT_VALUES;
-    run->is_remote = node_max_concurrent_reads(c->link->session) > 1;
-    run->indexed_list = NULL;
+    route->consistency = c->table->host->consistency;
+    route->has_snapshot = protection == NODE_PROTECT_SNAPSHOT;
+    route->notes_values = protection == NODE_PROTECT_VALUES;
+    route->is_remote = node_max_concurrent_reads(c->link->session) > 1;
+    c->indexed_list = NULL;
 
     c->cmd.reversed = c->plan.reversed;
     c->cmd.filters = NULL;
     c->cmd.filter_count = 0;
     c->cmd.rank = NULL;
     c->cmd.row_limit = UINT64_MAX;
-    c->cmd.prefers_own_writes = protection == NODE_PROTECT_RECORD || run->notes_values;
-    c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !run->notes_values;
+    c->cmd.prefers_own_writes = protection == NODE_PROTECT_RECORD || route->notes_values;
+    c->cmd.values = c->plan.kind == VTABI_PLAN_PARTITION && !route->notes_values;
     c->cmd.precedes_deletion = is_range_of_delete(c);
     c->cmd.is_transactional_lookup =
-        !run->has_snapshot && table->options.transactional && vtabi_cursor_looks_up_rows(c);
+        !route->has_snapshot && table->options.transactional && vtabi_cursor_looks_up_rows(c);
 
     /* Spans read ahead, which at the end of a LIMIT would ask a cluster for another page. */
     c->row.vectors.accepts_spans =
         c->plan.kind == VTABI_PLAN_SCAN && !table->static_count &&
-        (run->has_snapshot || (protection == NODE_PROTECT_NOTHING && !c->plan.limit));
-    c->cmd.takes_batches = run->accepts_batches = can_use_batches(c);
+        (route->has_snapshot || (protection == NODE_PROTECT_NOTHING && !c->plan.limit));
+    c->cmd.takes_batches = c->run.accepts_batches = can_use_batches(c);
 }
 
 static int read_consistency(struct cursor *c, sqlite3_value *value, struct base_err *err)
 {
     const char *text = (const char *)sqlite3_value_text(value);
-    c->run.consistency = text ? base_consistency_parse(base_slice_str(text)) : -1;
-    if (c->run.consistency < 0)
+    c->route.consistency = text ? base_consistency_parse(base_slice_str(text)) : -1;
+    if (c->route.consistency < 0)
         return base_err_set(err, BASE_E_INVALID, "unknown consistency level '%s'",
                             text ? text : "NULL");
-    c->run.consistency_value = sqlite3_value_dup(value);
-    return c->run.consistency_value ? BASE_OK : base_err_no_memory(err, NULL);
+    c->route.consistency_value = sqlite3_value_dup(value);
+    return c->route.consistency_value ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
 /* Returns LIMIT plus OFFSET from the plan's last arguments, or UINT64_MAX if there is no limit. */
@@ -109,7 +109,7 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     /* With an index, a lookup could not tell an absent row from one that does not match, and
      * could not be remembered for other operands. */
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
-        ((c->run.notes_values || c->lookups) && vtabi_cursor_looks_up_rows(c)))
+        ((c->route.notes_values || c->lookups) && vtabi_cursor_looks_up_rows(c)))
         return BASE_OK;
 
     c->cmd.filters = filters->pushed;
@@ -120,8 +120,8 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     /* A ranked read may take filters out of its command, and a remote result may be reused. */
     c->run.tests_rows = false;
     for (size_t i = 0; i < count; i++) {
-        filters->all[i].is_applied &=
-            !c->run.is_remote && c->run.has_snapshot && !c->plan.order_count && !c->plan.is_search;
+        filters->all[i].is_applied &= !c->route.is_remote && c->route.has_snapshot &&
+                                      !c->plan.order_count && !c->plan.is_search;
         c->run.tests_rows |= !filters->all[i].is_applied;
     }
 
@@ -130,7 +130,7 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     const bool has_written = link->joined_count && (link->has_updated || link->has_cql_write);
     if (c->plan.kind == VTABI_PLAN_SCAN && c->cmd.filter_count == 0 && !has_written &&
         !c->plan.grouped)
-        c->run.indexed_list =
+        c->indexed_list =
             vtabi_filters_find_indexed_list(c->table, c->binding, filters->all, count);
     return BASE_OK;
 }
@@ -172,9 +172,9 @@ int vtabi_command_bind(struct cursor *c, int argc, sqlite3_value **argv, struct 
     int at = 0;
 
     c->run.tests_rows = plan->filter_count > 0;
-    c->run.expected_rows = read_limit(plan, argv + limit_at);
+    c->limit.expected_rows = read_limit(plan, argv + limit_at);
     if (vtabi_cursor_may_expect_one_row(c) && get_history(c)->has_stopped_at_first_row)
-        c->run.expected_rows = 1;
+        c->limit.expected_rows = 1;
     if (plan->consistency)
         BASE_TRY(read_consistency(c, argv[limit_at - 1], err));
 

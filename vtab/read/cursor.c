@@ -25,7 +25,7 @@
 
 /* Strategies. */
 
-enum { ROW, PARTITION, LIST, SCAN, RANKED, SEARCH };
+enum { ROW, PARTITION, SCAN, PARTITIONS, ROW_KEYS, INDEX_VALUES, RANKED, SEARCH };
 
 static const struct vtabi_strategy strategies[] = {
     /* One row by its whole primary key, in a snapshot. */
@@ -34,10 +34,17 @@ static const struct vtabi_strategy strategies[] = {
     /* Slices of one partition. */
     [PARTITION] = {vtabi_single_fetch, vtabi_single_stop, vtabi_single_stop,
                    vtabi_partition_next_command},
-    /* Several partitions, rows by ringlet_key, or several lookups in an index. */
-    [LIST] = {vtabi_list_fetch, vtabi_list_stop, vtabi_list_repeat_part, vtabi_list_next_command},
     /* The whole table, or a lookup in its indexes. */
     [SCAN] = {vtabi_single_fetch, vtabi_single_stop, vtabi_single_stop, vtabi_scan_next_command},
+    /* The same slices of several partitions. */
+    [PARTITIONS] = {vtabi_list_fetch, vtabi_list_stop, vtabi_list_repeat_part,
+                    vtabi_partitions_next_command},
+    /* Rows by ringlet_key. */
+    [ROW_KEYS] = {vtabi_row_keys_fetch, vtabi_list_stop, vtabi_list_repeat_part,
+                  vtabi_row_keys_next_command},
+    /* One lookup in an index for each value of an IN. */
+    [INDEX_VALUES] = {vtabi_list_fetch, vtabi_list_stop, vtabi_list_repeat_part,
+                      vtabi_scan_next_command},
     /* The rows of a reader in the order of an indexed column. */
     [RANKED] = {vtabi_ranked_next, vtabi_ranked_stop, NULL, NULL},
     /* The rows of a reader in the order of their distance from a vector. */
@@ -48,10 +55,10 @@ static const struct vtabi_strategy strategies[] = {
 static inline int choose_reader(const struct cursor *c)
 {
     if (c->plan.kind == VTABI_PLAN_SCAN)
-        return c->run.indexed_list ? LIST : SCAN;
+        return c->indexed_list ? INDEX_VALUES : SCAN;
     if (c->plan.kind == VTABI_PLAN_KEY || c->request.part_count > 1)
-        return LIST;
-    return c->run.has_snapshot && vtabi_cursor_looks_up_rows(c) && c->request.range_count <= 1
+        return c->plan.kind == VTABI_PLAN_KEY ? ROW_KEYS : PARTITIONS;
+    return c->route.has_snapshot && vtabi_cursor_looks_up_rows(c) && c->request.range_count <= 1
                ? ROW
                : PARTITION;
 }
@@ -64,8 +71,8 @@ static void limit_to_minimum(struct cursor *c)
 
     c->cmd.reversed = c->binding->columns[c->plan.orders[0].column]->descending;
     c->cmd.takes_batches = c->run.accepts_batches = false;
-    c->run.stops_at_minimum = true;
-    c->run.expected_rows = 1;
+    c->limit.stops_at_minimum = true;
+    c->limit.expected_rows = 1;
 }
 
 /* Converts xFilter's arguments, and chooses the strategy for them. */
@@ -97,12 +104,12 @@ static inline void end_run(struct cursor *c)
         c->strategy->stop(c);
     c->strategy = c->reader = NULL;
 
-    if (c->run.consistency_value)
-        sqlite3_value_free(c->run.consistency_value);
-    c->run.consistency_value = NULL;
-    c->run.resume_key.len = 0;
+    if (c->route.consistency_value)
+        sqlite3_value_free(c->route.consistency_value);
+    c->route.consistency_value = NULL;
+    c->limit.resume_key.len = 0;
     c->run.now_s = 0;
-    c->run.uses_lookups = c->run.stops_at_minimum = false;
+    c->run.uses_lookups = c->limit.stops_at_minimum = false;
     c->run.eof = true;
 }
 
@@ -136,7 +143,7 @@ __attribute__((cold, noinline)) static struct vtabi_handle *new_handle(struct vt
     c->table = table;
     c->run.eof = true;
     vtabi_request_init(&c->request);
-    base_buf_init(&c->run.resume_key, VTABI_BUF_MAX);
+    base_buf_init(&c->limit.resume_key, VTABI_BUF_MAX);
     *handle = (struct vtabi_handle){.cursor = c};
     return handle;
 }
@@ -182,7 +189,7 @@ static inline void cursor_detach(struct cursor *c)
     c->link->cursor_count--;
     release_kept_reads(c);
 
-    c->execution.confirmed_at = 0;
+    c->outcomes.confirmed_at = 0;
     if (c->execution.trail)
         node_trail_release(c->link->session, c->execution.trail);
     c->execution.trail = NULL;
@@ -215,8 +222,8 @@ void vtabi_cursor_free(struct vtabi_handle *handle)
     cursor_unbind(c);
     vtabi_request_fini(&c->request);
     vtabi_filters_free(c->filters);
-    vtabi_list_free(c->list);
-    base_buf_fini(&c->run.resume_key);
+    sqlite3_free(c->list);
+    base_buf_fini(&c->limit.resume_key);
     sqlite3_free(c);
     sqlite3_free(handle);
 }
@@ -256,7 +263,7 @@ static inline void end_execution(struct cursor *c)
     vtabi_usage_end(&e->usage, c->table, e->outline, &get_history(c)->quiet_until_ns);
 
     e->filter_calls = 0;
-    e->has_hit = e->has_miss = e->is_miss_unconfirmed = false;
+    c->outcomes.has_any = c->outcomes.has_hit = c->outcomes.is_miss_unconfirmed = false;
 }
 
 int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
@@ -292,7 +299,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
 /* Switches the cursor to the table's present binding. */
 __attribute__((cold, noinline)) static int change_binding(struct cursor *c, struct base_err *err)
 {
-    if ((c->execution.has_hit || c->execution.has_miss) && c->binding)
+    if (c->outcomes.has_any && c->binding)
         BASE_TRY(node_check_table_intact(c->link->node, c->binding->table,
                                          c->binding->schema->epoch, err));
 
@@ -433,13 +440,13 @@ static inline int enter_plan(struct cursor *c, const char *idx_str, sqlite3_valu
  * repeated without a limit, continuing after the current row. */
 static int remove_limit(struct cursor *c, struct base_err *err)
 {
-    c->run.expected_rows = UINT64_MAX;
+    c->limit.expected_rows = UINT64_MAX;
     if (!c->plan.limit)
         get_history(c)->has_read_past_first_row = true;
     if (c->cmd.row_limit == UINT64_MAX || c->plan.kind == VTABI_PLAN_KEY)
         return BASE_OK;
 
-    const int rc = vtabi_row_put_key(&c->row, &c->run.resume_key, err);
+    const int rc = vtabi_row_put_key(&c->row, &c->limit.resume_key, err);
     c->run.accepts_batches = false; /* until the repeated rows have been skipped */
     c->run.visited_rows = 0;
     c->reader->repeat_part(c);
@@ -450,7 +457,7 @@ static int remove_limit(struct cursor *c, struct base_err *err)
  * NULL, as an empty value is. */
 __attribute__((cold, noinline)) static int pass_limit(struct cursor *c, struct base_err *err)
 {
-    if (!c->run.stops_at_minimum)
+    if (!c->limit.stops_at_minimum)
         return remove_limit(c, err);
 
     const struct model_column *column = c->binding->columns[c->plan.orders[0].column];
@@ -468,10 +475,10 @@ __attribute__((cold, noinline)) static int pass_limit(struct cursor *c, struct b
 /* Sets *is_new if the current row comes after resume_key, and then stops skipping rows. */
 static int check_past_resume_key(struct cursor *c, bool *is_new, struct base_err *err)
 {
-    const struct base_slice key = base_buf_view(&c->run.resume_key);
+    const struct base_slice key = base_buf_view(&c->limit.resume_key);
     const int rc = vtabi_row_check_past_key(&c->row, key, c->cmd.reversed, is_new, err);
     if (*is_new) {
-        base_buf_reset(&c->run.resume_key);
+        base_buf_reset(&c->limit.resume_key);
         c->run.accepts_batches = c->cmd.takes_batches;
     }
     return rc;
@@ -495,7 +502,7 @@ __attribute__((noinline)) static int test_row(struct cursor *c, bool *match, str
         node_read_reject_row(c->part->read, &c->row.live);
 
     /* The rows that a scan rejects would exceed the limit on noted values. */
-    if (BASE_UNLIKELY(c->run.notes_values) && (*match || vtabi_cursor_looks_up_rows(c)))
+    if (BASE_UNLIKELY(c->route.notes_values) && (*match || vtabi_cursor_looks_up_rows(c)))
         for (size_t i = 0; i < count; i++)
             BASE_TRY(vtabi_cursor_note_value(c, c->filters->all[i].column, err));
     return BASE_OK;
@@ -505,6 +512,7 @@ __attribute__((noinline)) static int test_row(struct cursor *c, bool *match, str
 __attribute__((always_inline)) static inline int advance(struct cursor *c, struct base_err *err)
 {
     struct vtabi_run *run = &c->run;
+    struct vtabi_limit *limit = &c->limit;
     for (bool match = false; !match;) {
         BASE_TRY(c->strategy->fetch(c, err));
         if ((run->eof = c->row.live.pkey.len == 0))
@@ -513,7 +521,7 @@ __attribute__((always_inline)) static inline int advance(struct cursor *c, struc
             return vtabi_fail_missing_key(c->table, c->binding, &c->plan, err);
 
         match = true;
-        if (run->tests_rows || run->resume_key.len)
+        if (run->tests_rows || limit->resume_key.len)
             BASE_TRY(test_row(c, &match, err));
     }
 
@@ -523,8 +531,8 @@ __attribute__((always_inline)) static inline int advance(struct cursor *c, struc
         c->row.batch_at = 0;
         c->row.batch_row = c->row.vectors.rows[0];
     }
-    if (run->expected_rows != UINT64_MAX)
-        run->expected_rows -= count < run->expected_rows ? count : run->expected_rows;
+    if (limit->expected_rows != UINT64_MAX)
+        limit->expected_rows -= count < limit->expected_rows ? count : limit->expected_rows;
     return BASE_OK;
 }
 
@@ -548,14 +556,14 @@ __attribute__((cold, noinline)) static int report_read_error(struct cursor *fail
 static inline void reset_write_state(struct cursor *c)
 {
     struct vtabi_table *table = c->table;
-    table->scan_consistency = c->run.consistency;
+    table->scan_consistency = c->route.consistency;
     table->in_update_from = false;
     if (table->replaced_keys.count)
         vtabi_key_set_clear(&table->replaced_keys);
     if (table->static_increments.count)
         vtabi_key_set_clear(&table->static_increments);
 
-    if (c->link->joined_count && c->run.has_snapshot)
+    if (c->link->joined_count && c->route.has_snapshot)
         vtabi_txn_choose_locks(table, c->plan.kind != VTABI_PLAN_SCAN && c->request.part_count <= 1,
                                &get_history(c)->write_isolation);
 }
@@ -567,7 +575,7 @@ static inline int start_run(struct cursor *c, const char *idx_str, int argc, sql
     BASE_TRY(enter_plan(c, idx_str, argv, err));
     BASE_TRY(begin_run(c, argc, argv, err));
     reset_write_state(c);
-    if (c->run.is_remote && c->execution.filter_calls > 1)
+    if (c->route.is_remote && c->execution.filter_calls > 1)
         return vtabi_lookups_begin(c, argc, argv, err);
     return BASE_OK;
 }
@@ -625,7 +633,7 @@ __attribute__((noinline)) static int next_slow(struct cursor *c)
     struct base_err err;
     base_err_clear(&err);
 
-    int rc = BASE_UNLIKELY(c->run.expected_rows == 0) ? pass_limit(c, &err) : BASE_OK;
+    int rc = BASE_UNLIKELY(c->limit.expected_rows == 0) ? pass_limit(c, &err) : BASE_OK;
     if (rc == BASE_OK && !c->run.eof)
         rc = advance(c, &err);
     if (BASE_LIKELY(rc == BASE_OK))

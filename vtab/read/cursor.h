@@ -19,8 +19,8 @@ struct part_read {
     struct vtabi_result *result;
     struct vtabi_saved_row *last;
     struct model_read cmd;
-    struct model_range row_range; /* KEY plan: the range that selects the row */
-    struct model_filter equality; /* SCAN plan: selects one value of run.indexed_list */
+    struct model_range row_range; /* ROW_KEYS: the range that selects the row */
+    struct model_filter equality; /* INDEX_VALUES: selects one value of c->indexed_list */
     bool is_unread;               /* nothing has been fetched from it yet */
     size_t passed_count; /* of the slices that vtabi_cursor_note_absences() has dealt with */
 };
@@ -48,24 +48,39 @@ struct vtabi_preparation {
     bool has_safe_text; /* vtabi_check_comparisons() will never refuse its statement */
 };
 
-/* The state of one xFilter call. */
+/* How a run reaches the table's rows. command.c sets it. */
+struct vtabi_route {
+    int consistency;
+    sqlite3_value *consistency_value; /* the level that the query specified, for xColumn */
+    bool has_snapshot;                /* see NODE_PROTECT_SNAPSHOT */
+    bool notes_values;                /* see NODE_PROTECT_VALUES */
+    bool is_remote;                   /* another process serves the reads */
+};
+
+/* How many rows a run reads at first, and how it continues after them (cursor.c, point 4). */
+struct vtabi_limit {
+    uint64_t expected_rows;     /* rows SQLite will probably still fetch; UINT64_MAX for all */
+    struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
+    bool stops_at_minimum;      /* the first value that is not NULL decides the statement */
+};
+
+/* The progress of one xFilter call. */
 struct vtabi_run {
-    uint64_t expected_rows;    /* rows SQLite will probably still fetch; UINT64_MAX for all */
     uint64_t visited_rows;     /* rows that the current read has yielded, before filtering */
     uint64_t visited_rows_max; /* the scan fails beyond this; UINT64_MAX if there is no bound */
     int64_t now_s;             /* 0 until the clock is first read */
-    int consistency;
-    sqlite3_value *consistency_value;        /* the level that the query specified, for xColumn */
-    const struct vtabi_filter *indexed_list; /* an IN that is read value by value, or NULL */
-    struct base_buf resume_key; /* if not empty, skip rows up to and including this key */
-    bool has_snapshot;          /* see NODE_PROTECT_SNAPSHOT */
-    bool notes_values;          /* see NODE_PROTECT_VALUES */
-    bool is_remote;             /* another process serves the reads */
-    bool accepts_batches;       /* batches provide all that the statement reads */
-    bool tests_rows;            /* the cursor has a filter to evaluate */
-    bool uses_lookups;          /* see vtabi_lookups_begin() */
-    bool stops_at_minimum;      /* the first value that is not NULL decides the statement */
+    bool accepts_batches;      /* batches provide all that the statement reads */
+    bool tests_rows;           /* the cursor has a filter to evaluate */
+    bool uses_lookups;         /* see vtabi_lookups_begin() */
     bool eof;
+};
+
+/* What an execution's reads have found, by which part.c detects a TRUNCATE between them. A hit is a
+ * read that has yielded a row, and a miss is an empty one. */
+struct vtabi_outcomes {
+    bool has_any, has_hit;    /* there has been a hit or a miss, and there has been a hit */
+    bool is_miss_unconfirmed; /* no miss has been confirmed since the last one occurred */
+    uint64_t confirmed_at;    /* when misses were last confirmed (node_get_read_clock()) */
 };
 
 /* The state of a statement's execution, from xOpen to xClose. */
@@ -74,10 +89,7 @@ struct vtabi_execution {
     uint64_t filter_calls;
     struct node_snapshot_hold hold; /* on the session of the cursor's link, if that is set */
     struct node_trail *trail;       /* see node_read_open_with_trail(); may be NULL */
-    bool has_hit, has_miss;         /* a read has yielded a row, or one has been empty */
-    bool is_miss_unconfirmed;       /* no miss has been confirmed since the last empty read */
-    /* When a ranking last finished a read, and misses were confirmed (node_get_read_clock()). */
-    uint64_t ranked_at, confirmed_at;
+    uint64_t ranked_at; /* when a ranking last finished a read (node_get_read_clock()) */
     /* For the slow-query log: the reads, and the description and ID of the first plan. */
     struct vtabi_usage usage;
     uint64_t outline_id;
@@ -99,29 +111,39 @@ struct vtabi_output {
 };
 
 struct cursor {
+    /* The table, as this cursor is bound to it. */
     struct vtabi_table *table;
     struct cursor *next_open;      /* in host->cursors */
     struct vtabi_binding *binding; /* NULL before the first xFilter */
     struct vtabi_link *link;       /* counts this cursor in its cursor_count */
     struct vtabi_output *outputs;  /* by declared index; NULL if `binding` is */
-    /* Both are NULL outside a run. They are equal unless the rows are sorted. */
+
+    /* The current run. Its two strategies are NULL outside it, and equal unless it sorts rows. */
     const struct vtabi_strategy *strategy, *reader;
     struct part_read *part; /* the first open part, or NULL */
     struct vtabi_run run;
+    struct vtabi_route route;
+    struct vtabi_limit limit;
     struct vtabi_row row;
+
+    /* The plan, and what the cursor has built from it and from the run's arguments. */
     struct vtabi_preparation prepared;
     struct vtabi_plan plan;
     struct model_read cmd; /* the read command that all parts share */
     struct vtabi_request request;
     struct vtabi_filters *filters; /* NULL until a plan has some */
-    struct vtabi_execution execution;
 
-    /* The private states of the strategies. Each pointer is NULL until it is needed. */
-    struct vtabi_single single;
-    struct vtabi_list *list;
-    struct vtabi_ranked *ranked;
-    struct vtabi_search *search;
-    struct vtabi_lookups *lookups;
+    /* What lasts from one run of a statement to the next. */
+    struct vtabi_execution execution;
+    struct vtabi_outcomes outcomes;
+    struct vtabi_lookups *lookups; /* NULL until it is needed */
+
+    /* The states of the strategies. Each pointer is NULL until it is needed. */
+    struct vtabi_single single; /* ROW, PARTITION and SCAN */
+    struct vtabi_list *list;    /* PARTITIONS, ROW_KEYS and INDEX_VALUES; for sqlite3_free() */
+    const struct vtabi_filter *indexed_list; /* INDEX_VALUES: the IN that is read value by value */
+    struct vtabi_ranked *ranked;             /* RANKED, and SEARCH in an index */
+    struct vtabi_search *search;             /* SEARCH */
 };
 
 /* SQLite's reference to a cursor. xClose may pass the cursor on to another handle. */
@@ -151,7 +173,7 @@ static inline bool vtabi_cursor_looks_up_rows(const struct cursor *c)
  * EXISTS. It fetches a whole page, unless the statement has so far needed only the first row. */
 static inline bool vtabi_cursor_may_expect_one_row(const struct cursor *c)
 {
-    return c->run.is_remote && !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
+    return c->route.is_remote && !c->plan.unique && !c->plan.limit && !c->plan.filter_count &&
            (c->plan.ordered || c->execution.filter_calls > 1) &&
            !get_history(c)->has_read_past_first_row;
 }
@@ -159,7 +181,7 @@ static inline bool vtabi_cursor_may_expect_one_row(const struct cursor *c)
 /* Returns the row limit of the next read. With filters there is none, as they may reject rows. */
 static inline uint64_t vtabi_cursor_get_row_limit(const struct cursor *c)
 {
-    return c->plan.filter_count ? UINT64_MAX : c->run.expected_rows;
+    return c->plan.filter_count ? UINT64_MAX : c->limit.expected_rows;
 }
 
 /* Sets part->cmd to the command that all parts share. A ranked read sets its own row limit. */
@@ -228,10 +250,11 @@ BASE_MUST int vtabi_scan_check_permitted(struct cursor *c, struct base_err *err)
 bool vtabi_scan_next_command(struct cursor *c, size_t *position, struct part_read *part);
 
 BASE_MUST int vtabi_list_fetch(struct cursor *c, struct base_err *err);
+BASE_MUST int vtabi_row_keys_fetch(struct cursor *c, struct base_err *err);
 void vtabi_list_stop(struct cursor *c);
 void vtabi_list_repeat_part(struct cursor *c);
-bool vtabi_list_next_command(struct cursor *c, size_t *position, struct part_read *part);
-void vtabi_list_free(struct vtabi_list *list); /* accepts NULL; no part may be open */
+bool vtabi_partitions_next_command(struct cursor *c, size_t *position, struct part_read *part);
+bool vtabi_row_keys_next_command(struct cursor *c, size_t *position, struct part_read *part);
 
 /* column.c */
 

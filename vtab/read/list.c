@@ -1,4 +1,4 @@
-/* The strategy that reads a list of parts: the partitions of an IN, rows by ringlet_key, or the
+/* The strategies that read a list of parts: the partitions of an IN, rows by ringlet_key, or the
  * values of an IN on a column whose index serves only equalities. ringlet_key is the hidden column
  * that holds a row's encoded partition key and clustering key.
  *
@@ -17,11 +17,6 @@ struct vtabi_list {
     struct part_read parts[];
 };
 
-void vtabi_list_free(struct vtabi_list *list)
-{
-    sqlite3_free(list);
-}
-
 /* Commands. */
 
 /* Makes part->cmd list the partitions from `first` on, if there are more of them than can be read
@@ -30,9 +25,9 @@ static size_t list_partitions(struct cursor *c, size_t first, struct part_read *
 {
     struct vtabi_request *request = &c->request;
     if (request->range_count > 1 || c->cmd.filter_count || c->ranked ||
-        c->run.expected_rows != UINT64_MAX)
+        c->limit.expected_rows != UINT64_MAX)
         return 1;
-    if (c->run.notes_values && !sqlite3_get_autocommit(c->table->host->db))
+    if (c->route.notes_values && !sqlite3_get_autocommit(c->table->host->db))
         return 1; /* the transaction must learn which rows are absent */
 
     const size_t left = request->part_count - first;
@@ -42,13 +37,13 @@ static size_t list_partitions(struct cursor *c, size_t first, struct part_read *
         vtabi_request_list_partitions(request, first, count, &part->cmd.row_keys) != BASE_OK)
         return 1;
 
-    c->execution.is_miss_unconfirmed = true; /* the result does not show which ones were empty */
+    c->outcomes.is_miss_unconfirmed = true; /* the result does not show which ones were empty */
     part->cmd.pkey = (struct base_slice){0};
     part->cmd.values = false;
     return count;
 }
 
-static bool next_row_command(struct cursor *c, size_t *position, struct part_read *part)
+bool vtabi_row_keys_next_command(struct cursor *c, size_t *position, struct part_read *part)
 {
     if (*position == c->request.part_count)
         return false;
@@ -67,14 +62,9 @@ static bool next_row_command(struct cursor *c, size_t *position, struct part_rea
     return true;
 }
 
-bool vtabi_list_next_command(struct cursor *c, size_t *position, struct part_read *part)
+bool vtabi_partitions_next_command(struct cursor *c, size_t *position, struct part_read *part)
 {
     const size_t first = *position;
-    if (c->plan.kind == VTABI_PLAN_SCAN)
-        return vtabi_scan_next_command(c, position, part);
-    if (c->plan.kind == VTABI_PLAN_KEY)
-        return next_row_command(c, position, part);
-
     if (!vtabi_partition_next_command(c, position, part))
         return false;
     *position = first + list_partitions(c, first, part);
@@ -92,8 +82,7 @@ static struct part_read *get_part(struct vtabi_list *list, unsigned offset)
 /* Grows the ring buffer, which must be empty, for as many of the parts as can be open at once. */
 static int reserve_parts(struct cursor *c, struct base_err *err)
 {
-    const size_t count =
-        c->run.indexed_list ? c->run.indexed_list->operand_count : c->request.part_count;
+    const size_t count = c->indexed_list ? c->indexed_list->operand_count : c->request.part_count;
     unsigned capacity = 1;
     while (capacity < count && capacity < NODE_GROUPED_READS_MAX)
         capacity *= 2;
@@ -116,7 +105,7 @@ static int open_parts(struct cursor *c, unsigned ahead, struct base_err *err)
     struct vtabi_list *list = c->list;
     while (list->open_count < ahead && list->open_count < list->capacity) {
         struct part_read *part = get_part(list, list->open_count);
-        if (!vtabi_list_next_command(c, &list->position, part))
+        if (!c->reader->next_command(c, &list->position, part))
             break;
         BASE_TRY(vtabi_part_open(c, part, err));
 
@@ -144,7 +133,7 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
 
     if (c->cmd.is_transactional_lookup)
         return vtabi_parts_look_up(c, c->list->position == 0, open_lookups, err);
-    if (c->run.expected_rows != UINT64_MAX)
+    if (c->limit.expected_rows != UINT64_MAX)
         return open_parts(c, 1, err);
     if (c->plan.kind == VTABI_PLAN_SCAN || c->request.part_count == 1 ||
         table->options.transactional)
@@ -184,16 +173,6 @@ void vtabi_list_stop(struct cursor *c)
 
 /* Reading. */
 
-/* Returns false for a row that a KEY plan must skip. A partition that has nothing but static values
- * appears as one row, whose ringlet_key has no clustering key. Looking up such a key reads the
- * whole partition, so any regular row that it yields is not the requested one. */
-static bool is_requested_row(const struct cursor *c, const struct part_read *part,
-                             const struct model_live_row *live)
-{
-    return c->plan.kind != VTABI_PLAN_KEY || part->cmd.slices.ranges == &part->row_range ||
-           live->ckey.len == 0;
-}
-
 int vtabi_list_fetch(struct cursor *c, struct base_err *err)
 {
     if (!c->part)
@@ -201,12 +180,21 @@ int vtabi_list_fetch(struct cursor *c, struct base_err *err)
 
     while (c->part) {
         BASE_TRY(vtabi_part_fetch(c, err));
-        if (!c->row.live.pkey.len) {
-            close_first_part(c);
-            BASE_TRY(open_next_reads(c, err));
-        } else if (is_requested_row(c, c->part, &c->row.live)) {
+        if (c->row.live.pkey.len)
             return BASE_OK;
-        }
+        close_first_part(c);
+        BASE_TRY(open_next_reads(c, err));
     }
     return vtabi_parts_finish(c, err);
+}
+
+/* A partition that has nothing but static values appears as one row, whose ringlet_key has no
+ * clustering key. Looking up such a key reads the whole partition, so any regular row that it
+ * yields is not the requested one. */
+int vtabi_row_keys_fetch(struct cursor *c, struct base_err *err)
+{
+    do
+        BASE_TRY(vtabi_list_fetch(c, err));
+    while (c->row.live.ckey.len && c->part->cmd.slices.ranges != &c->part->row_range);
+    return BASE_OK;
 }

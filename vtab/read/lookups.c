@@ -114,7 +114,7 @@ static void discard_outdated(struct cursor *c)
 {
     struct vtabi_lookups *l = c->lookups;
     vtabi_txn_discard_ended_reads(c->link->host);
-    const int mode = sqlite3_get_autocommit(c->link->host->db) << 2 | c->run.has_snapshot << 1 |
+    const int mode = sqlite3_get_autocommit(c->link->host->db) << 2 | c->route.has_snapshot << 1 |
                      c->cmd.prefers_own_writes;
     if (has_changed(c) || mode != l->mode)
         discard_group(c);
@@ -142,7 +142,7 @@ uint64_t vtabi_lookups_get_arrival(const struct cursor *c)
 static bool is_after_outer_row(const struct cursor *c, uint64_t requested_at)
 {
     const uint64_t source = c->lookups->forecast.source_plan_id;
-    for (const struct cursor *o = c->link->host->cursors; o && !c->run.has_snapshot;
+    for (const struct cursor *o = c->link->host->cursors; o && !c->route.has_snapshot;
          o = o->next_open)
         if (vtabi_cursor_may_drive(o, c) && o->link == c->link &&
             (!source || o->plan.id == source) && vtabi_lookups_get_arrival(o) > requested_at)
@@ -166,7 +166,7 @@ static bool set_key(struct cursor *c, const struct model_read *cmd)
     struct base_buf *key = &c->lookups->key;
     const uint64_t head[] = {c->plan.id, cmd->row_limit,
                              cmd->slices.count << 16 |
-                                 (uint16_t)(c->run.consistency << 1 | cmd->reversed)};
+                                 (uint16_t)(c->route.consistency << 1 | cmd->reversed)};
     base_buf_reset(key);
     base_buf_add(key, head, sizeof head);
     base_buf_add_bytes(key, cmd->pkey);
@@ -365,7 +365,7 @@ static int get_reward(const struct cursor *c)
 {
     if (c->lookups->page_bytes > SMALL_PAGE_BYTES || c->plan.kind == VTABI_PLAN_SCAN)
         return 2 * GUESS_COST;
-    return (c->run.has_snapshot || (node_is_cql_only(c->link->node) && !uses_list(c)) ? 3 : 4) *
+    return (c->route.has_snapshot || (node_is_cql_only(c->link->node) && !uses_list(c)) ? 3 : 4) *
            GUESS_COST;
 }
 
@@ -398,14 +398,14 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
     l->first_guess = l->count;
 
     /* A guess passes through the same conversions and checks as a real lookup. */
-    const int consistency = c->run.consistency;
+    const int consistency = c->route.consistency;
     sqlite3_value *guess[VTABI_LOOKUP_ARGUMENTS_MAX];
     for (int i = 0; i < argc; i++)
         guess[i] = argv[i];
     for (size_t at = f->position;
          l->count < size && vtabi_forecast_next(f, c->link->host, &at, guess);)
         if (vtabi_cursor_prepare(c, argc, guess, err) == BASE_OK &&
-            c->run.consistency == consistency)
+            c->route.consistency == consistency)
             add_commands(c);
     base_err_clear(err);
     BASE_TRY(vtabi_cursor_prepare(c, argc, argv, err));
@@ -551,7 +551,7 @@ static void save_row(struct cursor *c, struct part_read *part, const struct mode
     }
 
     /* Batches from the owner of a store are faster than many saved rows. */
-    if (!c->row.vectors.count || !c->run.has_snapshot)
+    if (!c->row.vectors.count || !c->route.has_snapshot)
         r->size_bytes_max = MEMORY_MAX / 2;
     r->stage = r->stage == FIRST_ATTEMPT ? SECOND_ATTEMPT : TOO_LARGE;
     c->lookups->abandoned_count++;

@@ -11,7 +11,7 @@ int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd, struc
 {
     *read = vtabi_link_take_read(c->link);
     const int rc = node_read_open_with_trail(c->link->session, c->binding->table, cmd,
-                                             c->run.consistency, &c->execution.trail, read, err);
+                                             c->route.consistency, &c->execution.trail, read, err);
     if (rc != BASE_OK) {
         vtabi_link_release_read(c->link, *read);
         *read = NULL;
@@ -79,10 +79,10 @@ static int check_table_intact(const struct cursor *c, struct base_err *err)
 static int check_other_cursors(struct cursor *c, struct base_err *err)
 {
     for (const struct cursor *o = c->table->host->cursors; o; o = o->next_open) {
-        if (o == c || !(o->execution.has_hit || o->execution.has_miss) || !o->binding ||
-            o->link != c->link || o->plan.statement_number != c->plan.statement_number)
+        if (o == c || !o->outcomes.has_any || !o->binding || o->link != c->link ||
+            o->plan.statement_number != c->plan.statement_number)
             continue;
-        c->execution.has_hit |= o->execution.has_hit && o->binding->table == c->binding->table;
+        c->outcomes.has_hit |= o->outcomes.has_hit && o->binding->table == c->binding->table;
         BASE_TRY(check_table_intact(o, err));
     }
     return BASE_OK;
@@ -92,14 +92,14 @@ static int check_other_cursors(struct cursor *c, struct base_err *err)
 static int check_first_result(struct cursor *c, struct part_read *part, bool is_hit,
                               struct base_err *err)
 {
-    const bool is_first_read = !c->execution.has_hit && !c->execution.has_miss;
+    const bool is_first_read = !c->outcomes.has_any;
     part->is_unread = false;
-    c->execution.has_hit |= is_hit;
-    c->execution.has_miss |= !is_hit;
-    c->execution.is_miss_unconfirmed |=
+    c->outcomes.has_hit |= is_hit;
+    c->outcomes.has_any = true;
+    c->outcomes.is_miss_unconfirmed |=
         !is_hit &&
-        (!c->run.uses_lookups || vtabi_lookups_get_arrival(c) > c->execution.confirmed_at);
-    if (c->run.has_snapshot &&
+        (!c->run.uses_lookups || vtabi_lookups_get_arrival(c) > c->outcomes.confirmed_at);
+    if (c->route.has_snapshot &&
         node_txn_get_protection(c->link->session, c->binding->table) == NODE_PROTECT_RECORD)
         return base_err_set(err, BASE_E_CONFLICT,
                             "a node has taken over the store during the statement; run it again");
@@ -123,7 +123,7 @@ int vtabi_part_fetch(struct cursor *c, struct base_err *err)
 
     if (part->is_unread)
         BASE_TRY(check_first_result(c, part, live->pkey.len > 0, err));
-    if (BASE_UNLIKELY(c->run.notes_values))
+    if (BASE_UNLIKELY(c->route.notes_values))
         BASE_TRY(vtabi_cursor_note_absences(c, part, live, err));
 
     if (live->pkey.len) {
@@ -138,10 +138,10 @@ int vtabi_part_fetch(struct cursor *c, struct base_err *err)
  * other reads had rows, this asks the server, which costs a round trip. */
 __attribute__((noinline)) static int confirm_misses(struct cursor *c, struct base_err *err)
 {
-    if (!c->execution.has_hit || vtabi_link_can(c->link, VTABI_REPORT_TRUNCATION))
+    if (!c->outcomes.has_hit || vtabi_link_can(c->link, VTABI_REPORT_TRUNCATION))
         return BASE_OK;
-    c->execution.is_miss_unconfirmed = false;
-    c->execution.confirmed_at = node_get_read_clock(c->link->session);
+    c->outcomes.is_miss_unconfirmed = false;
+    c->outcomes.confirmed_at = node_get_read_clock(c->link->session);
     BASE_TRY(node_refresh_schema(c->link->session, true, err));
     return check_table_intact(c, err);
 }
@@ -150,5 +150,5 @@ int vtabi_parts_finish(struct cursor *c, struct base_err *err)
 {
     vtabi_row_invalidate(&c->row);
     c->row.live = (struct model_live_row){0};
-    return c->execution.is_miss_unconfirmed ? confirm_misses(c, err) : BASE_OK;
+    return c->outcomes.is_miss_unconfirmed ? confirm_misses(c, err) : BASE_OK;
 }

@@ -33,7 +33,7 @@ static bool has_impossible_filter(const struct cursor *c)
 
 bool vtabi_scan_next_command(struct cursor *c, size_t *position, struct part_read *part)
 {
-    const struct vtabi_filter *list = c->run.indexed_list;
+    const struct vtabi_filter *list = c->indexed_list;
     if (*position == (list ? list->operand_count : 1) || has_impossible_filter(c))
         return false;
 

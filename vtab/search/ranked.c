@@ -131,7 +131,7 @@ bool vtabi_needs_only_extreme(const struct cursor *c)
 /* Returns true if another connection can move a row within the order between two rounds. */
 static bool may_rows_move(const struct cursor *c)
 {
-    for (size_t i = 0; !c->run.has_snapshot && i < c->plan.order_count; i++) {
+    for (size_t i = 0; !c->route.has_snapshot && i < c->plan.order_count; i++) {
         const struct model_column *column = c->binding->columns[c->plan.orders[i].column];
         if (column && !model_column_is_key(column))
             return true;
@@ -167,11 +167,11 @@ static uint64_t estimate_wanted_rows(const struct cursor *c)
     struct vtabi_host *host = c->table->host;
     bool may_filter;
     if (c->search)
-        return c->run.expected_rows;
+        return c->limit.expected_rows;
     if (c->plan.limit)
-        return c->run.expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
-                   ? 2 * c->run.expected_rows + SPARE_TIES
-                   : c->run.expected_rows;
+        return c->limit.expected_rows < UINT32_MAX && may_have_row_value(&c->plan)
+                   ? 2 * c->limit.expected_rows + SPARE_TIES
+                   : c->limit.expected_rows;
 
     if (c->plan.guesses_limit) {
         if (c->execution.filter_calls == 1 || !get_history(c)->guessed_rows)
@@ -235,7 +235,7 @@ int vtabi_ranked_open(struct cursor *c, const struct model_nearest *nearest, str
     model_ranking_init(&r->ranking, &config);
     base_buf_init(&r->record, INT32_MAX);
     c->ranked = r;
-    c->run.expected_rows = UINT64_MAX;
+    c->limit.expected_rows = UINT64_MAX;
     c->cmd.takes_batches = c->run.accepts_batches = false;
     return BASE_OK;
 }
@@ -399,7 +399,7 @@ static int read_round_with_lookup(struct cursor *c, struct base_err *err)
 
     /* In a cluster's transaction, the other rows of a probe could fail the COMMIT. */
     if (!c->cmd.rank || c->run.uses_lookups ||
-        (!c->run.has_snapshot &&
+        (!c->route.has_snapshot &&
          (!sqlite3_get_autocommit(c->table->host->db) || c->link->joined_count ||
           c->binding->table->options.transactional)))
         return look_up(c, UINT64_MAX, &is_done, err);

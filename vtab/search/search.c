@@ -189,7 +189,7 @@ static bool is_upper_bound(unsigned char op)
 static int open_ranking(struct cursor *c, uint64_t first_rows, struct base_err *err)
 {
     vtabi_ranked_stop(c);
-    c->run.expected_rows = first_rows;
+    c->limit.expected_rows = first_rows;
     return vtabi_ranked_open(c, &c->search->nearest, err);
 }
 
@@ -245,7 +245,7 @@ int vtabi_search_open(struct cursor *c, sqlite3_value **argv, struct base_err *e
 
     c->cmd.values = c->cmd.precedes_deletion = c->cmd.takes_batches = c->run.accepts_batches =
         false;
-    c->run.expected_rows = UINT64_MAX;
+    c->limit.expected_rows = UINT64_MAX;
     if (!s->rows_left)
         return BASE_OK;
     return s->k ? open_ranking(c, choose_rows_for_k(c), err) : open_without_k(c, err);
