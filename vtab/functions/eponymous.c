@@ -262,7 +262,6 @@ static int put_json(struct base_buf *rows, struct base_slice value)
 {
     struct base_json_reader reader;
     struct base_json_token token;
-    struct base_buf text;
     char number[40] = "";
 
     base_json_begin(&reader, value);
@@ -278,10 +277,9 @@ static int put_json(struct base_buf *rows, struct base_slice value)
         else
             put_integer(rows, strtoll(number, NULL, 10));
     } else if (token.kind == BASE_JSON_STRING) {
-        base_buf_init(&text, VTABI_BUF_MAX);
+        BASE_AUTO_BUF(text, VTABI_BUF_MAX);
         base_buf_record(rows, base_json_unescape(&token, &text));
         put_text(rows, base_buf_view(&text));
-        base_buf_fini(&text);
     } else {
         put_text_or_null(rows, value.data[0] == '[' ? value : (struct base_slice){0});
     }

@@ -146,7 +146,8 @@ int vtabi_file_report(struct vtabi_file *file, int rc, const struct base_err *er
     return last_code = vtabi_note_code(get_io_code(rc));
 }
 
-int vtabi_refuse_open(const char *reason)
+/* Records why xOpen fails, and returns SQLITE_CANTOPEN. */
+static int refuse_open(const char *reason)
 {
     snprintf(last_error, sizeof last_error, "%s", reason);
     vtabi_vfs_log(SQLITE_CANTOPEN, last_error);
@@ -859,13 +860,13 @@ int vtabi_file_open(const char *name, const char *link, int flags, struct vtabi_
     struct base_err err;
     base_err_clear(&err);
     if (!link && vtab_link_refuse_marked(name, &err) != BASE_OK)
-        return vtabi_refuse_open(err.text);
+        return refuse_open(err.text);
     if (!link && !node_is_url(base_slice_str(name)))
-        return vtabi_refuse_open("vfs=ringlet needs a link or a keyspace's URL, as in "
-                                 "file:http://10.0.0.1:7000/shop?vfs=ringlet");
+        return refuse_open("vfs=ringlet needs a link or a keyspace's URL, as in "
+                           "file:http://10.0.0.1:7000/shop?vfs=ringlet");
     if (sqlite3_uri_boolean(name, "nolock", 0) || sqlite3_uri_boolean(name, "immutable", 0))
-        return vtabi_refuse_open("a replicated database cannot be opened with nolock or immutable, "
-                                 "which would hide other clients' commits; use mode=ro instead");
+        return refuse_open("a replicated database cannot be opened with nolock or immutable, "
+                           "which would hide other clients' commits; use mode=ro instead");
     if (!(handle->file = sqlite3_malloc64(sizeof *handle->file)))
         return SQLITE_NOMEM;
 

@@ -122,8 +122,6 @@ void vtabi_vfs_remove_link(struct vtabi_file *file);
 /* `link` is the text of the file if it is a link, or else NULL. */
 int vtabi_file_open(const char *name, const char *link, int flags,
                     struct vtabi_file_handle *handle);
-/* Records why xOpen fails, and returns SQLITE_CANTOPEN. */
-int vtabi_refuse_open(const char *reason);
 /* Connects an attached file at its first use. */
 BASE_MUST int vtabi_file_ensure_connected(struct vtabi_file *file, struct base_err *err);
 /* Implements vtabi_replicated_ops.sleep. */

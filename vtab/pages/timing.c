@@ -47,7 +47,7 @@ static bool is_name(const void *ctx, struct base_slice token)
 static void log_statement(struct vtabi_file *file, struct base_slice text, const char *scope,
                           uint64_t elapsed_ns)
 {
-    struct base_buf names = {.len_max = VTABI_BUF_MAX};
+    BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     struct vtabi_slow_line line = {.text = text, .is_name = is_name, .ctx = &names};
     struct node_session *session;
     if (!text.len || !node_admit_slow_line(file->config.node, NODE_SLOW_SQL, &line.omitted) ||
@@ -67,7 +67,6 @@ static void log_statement(struct vtabi_file *file, struct base_slice text, const
     vtabi_write_slow_line(session, &line);
 
     node_session_free(session);
-    base_buf_fini(&names);
 }
 
 void vtabi_timing_begin(struct vtabi_file *file)

@@ -44,13 +44,12 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     const struct model_type *type = column->type;
     const enum vtabi_comparison comparison = vtabi_get_comparison(op);
     enum model_operand operand = MODEL_OPERAND_NONE;
-    struct base_buf value;
+    BASE_AUTO_BUF(value, VTABI_BUF_MAX);
     bool differs = false;
 
     /* A parameter has no affinity either. */
     is_literal |= op == VTABI_OP_IS && sqlite3_value_frombind(in);
 
-    base_buf_init(&value, VTABI_BUF_MAX);
     int rc = vtabi_convert_operand(table, column, in, comparison, &operand, &value, err);
     const bool is_exact = operand == MODEL_OPERAND_EXACT;
     if (rc == BASE_OK && is_exact && !model_type_is_scalar(type))
@@ -58,7 +57,6 @@ static int check_operand(const struct vtabi_table *table, const struct model_col
     else if (is_exact || (comparison != VTABI_EQUALITY && operand != MODEL_OPERAND_NONE))
         differs = has_other_storage_class(table, column, in, is_literal) ||
                   (type->kind == MODEL_TYPE_TIMEUUID && !is_exact && comparison == VTABI_CUT_AFTER);
-    base_buf_fini(&value);
 
     if (rc != BASE_OK || !differs)
         return rc;

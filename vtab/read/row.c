@@ -317,17 +317,10 @@ int vtabi_row_get_value(struct vtabi_row *row, const struct model_column *column
     return *present ? get_clustering_value(row, column->position, value, err) : BASE_OK;
 }
 
-static int get_standard_value(struct vtabi_row *row, const struct model_column *column,
-                              struct model_sql_value *out, struct base_err *err)
+static int convert_to_standard(struct vtabi_row *row, const struct model_column *column,
+                               struct base_slice value, struct model_sql_value *out,
+                               struct base_err *err)
 {
-    struct base_slice value;
-    bool present;
-
-    out->kind = MODEL_SQL_NULL;
-    BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
-    if (!present)
-        return BASE_OK;
-
     const struct model_type *type = vtabi_get_sql_type(row->binding, column);
     if (BASE_LIKELY(model_value_to_sql_quick(type, value, out)))
         return BASE_OK;
@@ -362,27 +355,23 @@ static int convert_to_number(struct vtabi_row *row, struct model_sql_value *valu
     return model_value_to_sql(type, base_buf_view(&row->value), value, &row->scratch, err);
 }
 
-static int get_vector_blob(struct vtabi_row *row, const struct model_column *column,
-                           struct model_sql_value *out, struct base_err *err)
+int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
+                            enum sql_format format, struct model_sql_value *out,
+                            struct base_err *err)
 {
     struct base_slice value;
     bool present;
     out->kind = MODEL_SQL_NULL;
     BASE_TRY(vtabi_row_get_value(row, column, &value, &present, err));
-    if (!present || !value.len)
+    if (!present || (format == SQL_FORMAT_BLOB && !value.len))
         return BASE_OK;
-    return value.len == model_type_get_float_dimensions(column->type) * sizeof(float)
-               ? vtabi_vector_to_blob(value, &row->scratch, out, err)
-               : fail_corrupt(row, "vector", err);
-}
 
-int vtabi_row_get_sql_value(struct vtabi_row *row, const struct model_column *column,
-                            enum sql_format format, struct model_sql_value *out,
-                            struct base_err *err)
-{
     if (format == SQL_FORMAT_BLOB)
-        return get_vector_blob(row, column, out, err);
-    BASE_TRY(get_standard_value(row, column, out, err));
+        return value.len == model_type_get_float_dimensions(column->type) * sizeof(float)
+                   ? vtabi_vector_to_blob(value, &row->scratch, out, err)
+                   : fail_corrupt(row, "vector", err);
+
+    BASE_TRY(convert_to_standard(row, column, value, out, err));
     if (out->kind == MODEL_SQL_NULL || format == SQL_FORMAT_STANDARD)
         return BASE_OK;
     if (format == SQL_FORMAT_NUMBER)

@@ -225,15 +225,13 @@ int vtabi_owned_check_cql(struct vtabi_link *link, struct base_slice text, struc
             continue; /* the database has been detached */
 
         struct model_schema *store = node_schema(link->node);
-        struct base_arena arena;
+        BASE_AUTO_ARENA(arena);
         struct vtabi_records records;
-        base_arena_init(&arena);
         rc = read_records(link, c->schema, c->owning_db, &arena, &records, err);
         for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
             if (node_is_owned_by(store->tables_by_id[i], c->owning_db))
                 rc = check_table_settled(c, &records, store->tables_by_id[i], text, err);
 
-        base_arena_fini(&arena);
         model_schema_release(store);
     }
     return rc;

@@ -159,18 +159,16 @@ static int lock_mirror(sqlite3_file *file, int level)
 static int control_mirror(sqlite3_file *file, int op, void *arg)
 {
     const struct vtabi_partitioned *p = (const struct vtabi_partitioned *)file->pMethods;
-    struct base_buf names = {.len_max = VTABI_BUF_MAX};
     if (op != SQLITE_FCNTL_SYNC || read_field(file, VTAB_HEADER_COOKIE_AT) == p->built_cookie)
         return p->original->xFileControl(file, op, arg);
 
+    BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     const int rc = vtabi_peek_names(
         file,
         "tbl_name NOT GLOB 'sqlite_*' AND tbl_name <> 'ringlet_owned_tables' AND "
         "sql NOT LIKE 'CREATE VIRTUAL%ringlet%' AND sql NOT LIKE '%" VTABI_UNSERVED "%'",
         &names, NULL);
-    const bool is_refused = rc == BASE_OK && names.len;
-    base_buf_fini(&names);
-    return is_refused ? SQLITE_AUTH : SQLITE_OK;
+    return rc == BASE_OK && names.len ? SQLITE_AUTH : SQLITE_OK;
 }
 
 /* Collisions. */

@@ -51,6 +51,17 @@ static int fail_unknown_expiry(const struct vtabi_write *w)
                         "keep it");
 }
 
+/* Tombstones. */
+
+/* Writes a tombstone for the column, with the timestamp `ts`. */
+static int put_tombstone(struct vtabi_write *w, struct model_row_builder *row,
+                         const struct model_column *c, int64_t ts)
+{
+    struct model_cell cell = {.column = c->id, .ts = ts, .local_s = vtabi_write_get_now_s(w)};
+    cell.flags = model_type_is_multicell(c->type) ? MODEL_CELL_COMPLEX_DELETION : MODEL_CELL_DEAD;
+    return model_row_put_cell(row, &cell);
+}
+
 /* Collections. */
 
 /* Writes one cell per element. List positions come from the node's clock, regardless of the write's
@@ -83,17 +94,6 @@ static int put_elements(const struct vtabi_write *w, struct model_row_builder *r
     }
 }
 
-/* Writes the tombstone that precedes the elements of a collection that is replaced. */
-static int put_collection_deletion(struct vtabi_write *w, struct model_row_builder *row,
-                                   const struct model_column *column)
-{
-    const struct model_cell deletion = {.column = column->id,
-                                        .ts = w->ts - 1,
-                                        .flags = MODEL_CELL_COMPLEX_DELETION,
-                                        .local_s = vtabi_write_get_now_s(w)};
-    return model_row_put_cell(row, &deletion);
-}
-
 /* Replaces a collection with the serialized value of `whole`, which also supplies the timestamp and
  * the expiry of the elements. */
 static int put_collection(struct vtabi_write *w, struct model_row_builder *row,
@@ -101,7 +101,7 @@ static int put_collection(struct vtabi_write *w, struct model_row_builder *row,
 {
     struct model_cell_splitter it = {0};
     size_t count = 0;
-    int rc = put_collection_deletion(w, row, column);
+    int rc = put_tombstone(w, row, column, w->ts - 1);
     if (rc == BASE_OK)
         rc = model_cell_splitter_begin(&it, column->type, whole.value, w->err);
     whole.value = (struct base_slice){0};
@@ -141,7 +141,7 @@ static int copy_cells(struct vtabi_write *w, struct model_row_builder *row,
             continue;
 
         if (needs_deletion)
-            BASE_TRY(put_collection_deletion(w, row, column));
+            BASE_TRY(put_tombstone(w, row, column, w->ts - 1));
         needs_deletion = false;
 
         const bool lives_longer =
@@ -371,19 +371,6 @@ int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
                          BASE_SLICE_ARG(vtabi_column_name(w->table, column)));
 }
 
-/* Writes a tombstone for the column. */
-static int put_null(struct vtabi_write *w, struct model_row_builder *row,
-                    const struct model_column *c)
-{
-    struct model_cell cell = {.column = c->id,
-                              .ts = w->ts,
-                              .local_s = vtabi_write_get_now_s(w),
-                              .flags = MODEL_CELL_DEAD};
-    if (model_type_is_multicell(c->type))
-        cell.flags = MODEL_CELL_COMPLEX_DELETION;
-    return model_row_put_cell(row, &cell);
-}
-
 /* Adds a serialized value of the column `c` to a row, with the write's timestamp and expiry time.
  * Returns INVALID if the latter is unknown. */
 static int put_value(struct vtabi_write *w, struct model_row_builder *row,
@@ -477,11 +464,8 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
                          "set it to 0, or add to coalesce(counter, 0)"));
 
     *wrote = true;
-    int rc;
-    if (sql.kind == MODEL_SQL_NULL)
-        rc = put_null(w, row, c);
-    else
-        rc = put_value(w, row, c, value);
+    const int rc =
+        sql.kind == MODEL_SQL_NULL ? put_tombstone(w, row, c, w->ts) : put_value(w, row, c, value);
     return rc == BASE_OK ? rc : vtabi_wrap_write_error(w, column, rc);
 }
 
@@ -598,7 +582,7 @@ int vtabi_build_static_deletion(struct vtabi_write *w)
     for (size_t i = 0; i < w->schema->column_count; i++) {
         const struct model_column *c = &w->schema->columns[w->schema->columns_by_id[i]];
         if (c->kind == MODEL_COLUMN_STATIC)
-            BASE_TRY(put_null(w, &row, c));
+            BASE_TRY(put_tombstone(w, &row, c, w->ts));
     }
     model_row_end(&row);
     return BASE_OK;

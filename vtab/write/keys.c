@@ -110,24 +110,19 @@ static int build_pkey(struct vtabi_write *w)
     struct vtabi_writer *b = w->writer;
     size_t n = w->schema->partition_key_count;
     struct base_slice inline_values[8], *values = inline_values;
-    size_t inline_ends[8], *ends = inline_ends;
     int rc = BASE_OK;
 
-    if (n > BASE_COUNT(inline_values)) {
-        values = sqlite3_malloc64(n * (sizeof values[0] + sizeof ends[0]));
-        if (!values)
-            return BASE_E_NOMEM;
-        ends = (size_t *)(void *)(values + n);
-    }
+    if (n > BASE_COUNT(inline_values) && !(values = sqlite3_malloc64(n * sizeof values[0])))
+        return BASE_E_NOMEM;
 
-    /* The buffer may move as it grows, so the slices are made when it is complete. */
+    /* The buffer may move as it grows, so the slices get their addresses when it is complete. */
     base_buf_reset(&b->value);
-    for (size_t i = 0; rc == BASE_OK && i < n; i++) {
+    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; i++, from = b->value.len) {
         rc = put_key_value(w, w->binding->partition[i]);
-        ends[i] = b->value.len;
+        values[i].len = b->value.len - from;
     }
-    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from = ends[i++])
-        values[i] = base_slice(b->value.data + from, ends[i] - from);
+    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from += values[i++].len)
+        values[i].data = b->value.data + from;
 
     base_buf_reset(&b->pk);
     base_buf_reset(&b->pkey);
