@@ -1,8 +1,8 @@
 /* Builds the key of a new row, splits the key of an old one, and reads the row that has a key.
  *
  * A key consists of `pkey`, which is the token and the partition key, and of the clustering key
- * `ckey`. An empty `ckey` stands for the partition's static row. The hidden column ringlet_key holds
- * both. Building a key reads from the table only if one of its NUMERIC values is zero. */
+ * `ckey`. An empty `ckey` stands for the partition's static row. The hidden column ringlet_key
+ * holds both. Building a key reads from the table only if one of its NUMERIC values is zero. */
 #include "vtab/write/write.h"
 
 #include "base/consistency.h"
