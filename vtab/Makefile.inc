@@ -44,10 +44,12 @@ libvtab_la_SOURCES = \
 	vtab/functions/eponymous.c \
 	vtab/functions/functions.c \
 	vtab/functions/functions.h \
+	vtab/functions/import.c \
 	vtab/functions/push.c \
 	vtab/functions/query.c \
 	vtab/functions/reflection.c \
 	vtab/functions/scan.c \
+	vtab/functions/script.c \
 	vtab/functions/table_function.c \
 	vtab/plan/comparisons.c \
 	vtab/plan/constraints.c \
@@ -131,7 +133,9 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/write_barrier.c \
 	vtab/sqlite/write_barrier.h \
 	vtab/write/cells.c \
+	vtab/write/constraints.c \
 	vtab/write/insert_checks.c \
+	vtab/write/keys.c \
 	vtab/write/update.c \
 	vtab/write/write.h \
 	vtab/write/write_times.c
