@@ -4,6 +4,7 @@ libbase_la_SOURCES = \
 	base/arena.c \
 	base/arena.h \
 	base/assert.h \
+	base/assert_locked.h \
 	base/bytes.c \
 	base/bytes.h \
 	base/checksum.c \

@@ -1,5 +1,6 @@
 # The unit tests of base/.
 c_tests += \
+	tests/unit/base/assert_locked_test \
 	tests/unit/base/bytes_test \
 	tests/unit/base/compress_test \
 	tests/unit/base/container/container_test \
