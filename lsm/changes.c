@@ -3,6 +3,7 @@
  * A writer copies its mutations to the buffers of their tables while it appends them to the commit
  * log. To drain a table is to take its buffer, sync the commit log, append the changes to the
  * table's log and save the log's state. lsm/cdc/README.md lists the invariants. */
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "lsm/cdc/load.h"
@@ -113,10 +114,12 @@ static void note_failure(struct lsm_store *store, const struct base_err *cause)
 }
 
 /* Makes the table's captured changes durable, and records that its log covers the commit log at
- * least up to `upto`, a position that the commit log has reached. The caller holds io_lock. */
+ * least up to `upto`, a position that the commit log has reached. */
 static int drain_table(struct lsm_table *table, uint64_t upto, enum urgency urgency,
                        struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+
     struct lsm_store *store = table->store;
     struct lsmi_capture *c = &table->capture;
     struct base_err cause = {0};
@@ -145,9 +148,11 @@ static int drain_table(struct lsm_table *table, uint64_t upto, enum urgency urge
     return cause.code;
 }
 
-/* Drains every table, and returns the first error. The caller holds io_lock. */
+/* Drains every table, and returns the first error. */
 static int drain_all(struct lsm_store *store, enum urgency urgency, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&store->changes.io_lock);
+
     struct lsmi_changes *changes = &store->changes;
     int first = BASE_OK;
     for (struct lsmi_change_log *log = changes->logs; log; log = log->next) {
@@ -164,9 +169,10 @@ static int drain_all(struct lsm_store *store, enum urgency urgency, struct base_
 }
 
 /* Saves a change of state that a replay could not restore. If that fails, the tables that capture
- * changes refuse writes until it succeeds. The caller holds io_lock. */
+ * changes refuse writes until it succeeds. */
 static void require_drain(struct lsm_store *store)
 {
+    BASE_ASSERT_LOCKED(&store->changes.io_lock);
     atomic_store(&store->changes.must_drain, true);
     (void)!drain_all(store, ROUTINE, NULL);
 }
@@ -315,6 +321,8 @@ static struct base_slice get_mutation(const struct lsmi_write_group *group, size
 int lsmi_changes_admit(struct lsm_store *store, const struct lsmi_write_group *group,
                        bool is_decided, struct base_err *err)
 {
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
     if (!store->changes.blocks_writes ||
         lsmi_changes_has_space(&store->changes, group->bytes.len, is_decided))
         return BASE_OK;
@@ -346,6 +354,8 @@ static bool reserve_buffers(const struct lsmi_write_group *group)
 int lsmi_changes_begin_write(struct lsm_store *store, const struct lsmi_write_group *group,
                              uint64_t *position, unsigned *generation, struct base_err *err)
 {
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
     struct lsmi_changes *changes = &store->changes;
     const uint64_t now = choose_position(changes, 0), threshold = changes->buffer_size_max / 4;
     size_t size = 0;
@@ -494,12 +504,14 @@ int lsm_changes_note_schema(struct lsm_table *table, const struct lsm_changes_sc
     return rc;
 }
 
-/* Starting and ending capture. The caller of the static functions holds io_lock. */
+/* Starting and ending capture. */
 
 /* Records that the log may lack changes, so that all existing cursors are refused. No writer may be
  * capturing changes. */
 static void record_gap(struct lsm_table *table, uint64_t captured_upto, const char *cause)
 {
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+
     struct lsmi_changes *changes = &table->store->changes;
     struct lsmi_capture *c = &table->capture;
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
@@ -518,9 +530,12 @@ static void record_gap(struct lsm_table *table, uint64_t captured_upto, const ch
 }
 
 /* Decides whether a load that a crash interrupted has committed, and detects the writes that were
- * flushed without being captured. The caller also holds manifest_lock. */
+ * flushed without being captured. */
 static void recover_log(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+
     const struct lsmi_manifest *manifest = &table->store->manifest;
     struct lsmi_change_log *log = table->capture.log;
     const struct lsmi_change_load load = log->state.load;
@@ -547,6 +562,8 @@ static void recover_log(struct lsm_table *table)
 /* Removes the log that *link points to. */
 static void remove_log(struct lsm_store *store, struct lsmi_change_log **link)
 {
+    BASE_ASSERT_LOCKED(&store->changes.io_lock);
+
     struct lsmi_change_log *log = *link;
     struct base_err err = {0};
     *link = log->next;
@@ -558,6 +575,9 @@ static void remove_log(struct lsm_store *store, struct lsmi_change_log **link)
 
 static int start_capture(struct lsm_table *table, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+
     struct lsm_store *store = table->store;
     struct lsmi_changes *changes = &store->changes;
     struct lsmi_capture *c = &table->capture;
@@ -639,6 +659,8 @@ int lsmi_changes_start(struct lsm_table *table, struct base_err *err)
 
 static void stop_capture(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+
     struct lsmi_capture *c = &table->capture;
     BASE_ASSERT(c->log->table == table);
     lsmi_lock_exclusive(table->store);
@@ -776,6 +798,10 @@ int lsmi_changes_open_load(struct lsm_table *table, uint64_t sstable_id,
 int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_load_changes *load,
                               uint64_t *total_bytes, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+    BASE_ASSERT_WRITE_LOCKED(&table->store->write_gate);
+
     struct lsmi_changes *changes = &table->store->changes;
     struct lsmi_capture *c = &table->capture;
     if (!c->log)
@@ -813,6 +839,10 @@ int lsmi_changes_prepare_load(struct lsm_table *table, struct lsmi_load_changes 
 void lsmi_changes_end_load(struct lsm_table *table, struct lsmi_load_changes *load,
                            enum lsmi_load_outcome outcome)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+    BASE_ASSERT_LOCKED(&table->store->changes.io_lock);
+    BASE_ASSERT_WRITE_LOCKED(&table->store->write_gate);
+
     struct lsmi_capture *c = &table->capture;
     if (!load || !load->is_recorded)
         return;
@@ -833,11 +863,12 @@ void lsmi_changes_end_load(struct lsm_table *table, struct lsmi_load_changes *lo
 
 /* Reading. */
 
-/* Brings the table's logs up to date, or sets *is_incomplete if the disk is too full for that. The
- * caller holds io_lock. */
+/* Brings the table's logs up to date, or sets *is_incomplete if the disk is too full for that. */
 static int refresh_logs(struct lsm_store *store, struct base_uuid table_id, bool *is_incomplete,
                         struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&store->changes.io_lock);
+
     struct lsmi_changes *changes = &store->changes;
     if (store->options.read_only && changes->is_configured) {
         lsmi_change_logs_free(changes->logs);

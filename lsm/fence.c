@@ -14,6 +14,7 @@
 
 #include <inttypes.h>
 
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/salvage.h"
@@ -94,6 +95,8 @@ void lsmi_fences_fini(struct lsmi_fences *fences)
 int lsmi_fences_union(struct lsm_table *table, const struct lsmi_fences *lost,
                       struct lsmi_fences *next)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     *next = (struct lsmi_fences){0};
     int rc = base_array_reserve((void **)&next->items, &next->cap, table->salvaged.count + 1,
                                 sizeof *next->items);
@@ -108,10 +111,11 @@ int lsmi_fences_union(struct lsm_table *table, const struct lsmi_fences *lost,
 
 /* A table's fences. */
 
-/* Updates table->is_fenced and the store's counters after a change, and calls the watcher. Under
- * table->lock. */
+/* Updates table->is_fenced and the store's counters after a change, and calls the watcher. */
 static void publish_fences(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsm_store *store = table->store;
     bool was_fenced = table->is_fenced;
     table->is_fenced = !table->dropped && table->salvaged.count + table->pending.count > 0;
@@ -126,6 +130,9 @@ static void publish_fences(struct lsm_table *table)
 
 void lsmi_fences_replace(struct lsm_table *table, struct lsmi_fences *next)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+    BASE_ASSERT_LOCKED(&table->lock);
+
     lsmi_fences_fini(&table->salvaged);
     if (next) {
         table->salvaged = *next;
@@ -145,6 +152,8 @@ static struct lsm_sstable *find_sstable(const struct lsmi_version *version, uint
 
 void lsmi_fences_prune(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsmi_fences *pending = &table->pending;
     size_t before = pending->count;
     for (size_t i = before; i-- > 0;)
@@ -159,6 +168,8 @@ void lsmi_fences_prune(struct lsm_table *table)
 bool lsmi_fence_find(const struct lsm_table *table, int64_t first, int64_t last, bool pending_only,
                      struct lsm_fence *out)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     const struct lsmi_fences *sets[] = {&table->pending, &table->salvaged};
     *out = (struct lsm_fence){0};
     for (size_t k = 0; k < (pending_only ? 1u : 2u) && first <= last; k++) {
@@ -337,6 +348,8 @@ static int recheck_pending_fence(struct lsm_table *table, const struct lsm_fence
 
 int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     const struct lsmi_manifest *m = &table->store->manifest;
     int rc = BASE_OK;
     for (size_t i = 0; i < table->version->sstable_count && rc == BASE_OK; i++) {
@@ -364,6 +377,8 @@ int lsmi_fences_load(struct lsm_table *table, struct base_err *err)
 void lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *salvaged,
                              struct base_buf *edit)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     lsmi_edit_unfence(edit, &table->store->manifest, table->id);
     for (size_t i = 0; i < salvaged->count; i++)
         lsmi_edit_fence(edit, &salvaged->items[i]);
@@ -380,10 +395,12 @@ void lsmi_fences_append_edit(struct lsm_table *table, const struct lsmi_fences *
 }
 
 /* Commits `salvaged` as the table's fences, and marks the tokens of `cleared` (may be NULL) as
- * unrepaired. Under manifest_lock. */
+ * unrepaired. */
 static int commit_fences(struct lsm_table *table, const struct lsmi_fences *salvaged,
                          const struct model_key_range *cleared, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     struct base_buf edit = LSMI_EDIT_INIT;
     lsmi_fences_append_edit(table, salvaged, &edit);
     if (cleared)
@@ -546,10 +563,12 @@ static int cut_fence(struct lsm_table *table, struct lsmi_fences *fences, size_t
     return BASE_OK;
 }
 
-/* Implements lsm_fence_clear after the flush. The caller holds manifest_lock. */
+/* Implements lsm_fence_clear after the flush. */
 static int clear_fence(struct lsm_table *table, uint64_t id, const struct model_key_range *keys,
                        struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     struct lsmi_fences next;
     size_t at = find_fence_index(&table->salvaged, id);
     if (at == table->salvaged.count) {

@@ -14,6 +14,7 @@
  * data that a running repair may mark apart from newer data. */
 #include <stdlib.h>
 
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/container/compare.h"
 #include "base/log.h"
@@ -123,6 +124,8 @@ void lsmi_repair_state_release(struct lsmi_repair_state *repair_state)
 
 void lsmi_repair_state_publish(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     const struct lsmi_manifest *m = &table->store->manifest;
     size_t count = 0;
     for (size_t i = 0; i < m->sstable_count; i++)
@@ -261,6 +264,8 @@ uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable
                                      size_t count, const struct lsmi_output *output,
                                      struct base_buf *edit)
 {
+    BASE_ASSERT_LOCKED(&store->manifest_lock);
+
     size_t output_count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(output, &output_count);
     uint64_t added = 0;
@@ -287,6 +292,8 @@ uint64_t lsmi_repaired_prepare_merge(struct lsm_store *store, struct lsm_sstable
 void lsmi_repaired_finish_merge(struct lsm_table *table, const struct lsmi_output *output,
                                 uint64_t added)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     size_t count;
     struct lsm_sstable *const *outputs = lsmi_output_get_sstables(output, &count);
     for (size_t i = 0; i < count; i++)
@@ -487,6 +494,7 @@ static int restrict_repaired_ranges(struct lsm_table *table, const struct lsm_to
 void lsmi_repaired_remove_range(struct lsm_table *table, int64_t first, int64_t last,
                                 struct base_buf *edit)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
     const struct lsm_token_range outside[] = {{INT64_MIN, first - 1}, {last, INT64_MAX}};
     base_buf_record(edit, restrict_repaired_ranges(table, outside, BASE_COUNT(outside), edit));
 }

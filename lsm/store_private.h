@@ -655,7 +655,8 @@ static inline void lsmi_unlock_exclusive(struct lsm_store *store)
     pthread_rwlock_unlock(&store->write_gate);
 }
 
-/* Returns the table without adding a reference, or NULL. The caller holds switch_lock. */
+/* Returns the table without adding a reference, or NULL. The caller holds switch_lock or
+ * write_gate, or is replaying the commit log. */
 struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id);
 /* Returns a reference to the table, or NULL if it does not exist. */
 struct lsm_table *lsmi_table_acquire(struct lsm_store *store, struct base_uuid id);
@@ -986,7 +987,8 @@ bool lsmi_expiry_can_drop(struct lsm_table *table, const struct lsm_table_desc *
 /* Returns whether everything in the SSTable expired or was deleted before `gc_before_s`. No read
  * can return data from such an SSTable, so it prevents no purging elsewhere. */
 bool lsmi_is_expired(const struct lsm_sstable *sst, int64_t gc_before_s);
-/* Records the first write to the active memtable. The caller holds write_gate or replays. */
+/* Records the first write to the active memtable. The caller is applying a mutation, as lsmi_apply
+ * does. */
 void lsmi_expiry_note_first_write(struct lsm_table *table);
 
 /* lsm/jobs/index_job.c. */
@@ -1027,13 +1029,13 @@ void lsmi_imports_close(struct lsm_store *store);
  * after an allocation has failed, when growing it would probably fail too. */
 #define LSMI_UNAPPLIED_RESERVE ((1u << 20) + 4096)
 /* Applies the rest of the mutation groups that were logged but ran out of memory in the memtables.
- * It must succeed before a read, a write or a memtable switch. The caller holds switch_lock. After
- * NOMEM the next call tries again. */
+ * It must succeed before a read, a write or a memtable switch. The caller holds switch_lock or
+ * write_gate. After NOMEM the next call tries again. */
 BASE_MUST int lsmi_apply_deferred_groups(struct lsm_store *store, struct base_err *err);
 /* Initializes the jobs that sync the commit log and preallocate its next segment. */
 void lsmi_sync_job_init(struct lsm_store *store);
 /* Applies one mutation that is logged at `position` (0 if it is not logged). The caller holds
- * switch_lock shared, and has called lsmi_change_begin. */
+ * switch_lock or write_gate, or is replaying the commit log. It has called lsmi_change_begin. */
 BASE_MUST int lsmi_apply(struct lsm_table *table, const struct model_mutation *m, uint64_t position,
                          struct base_err *err);
 

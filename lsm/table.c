@@ -8,6 +8,7 @@
  * Drop and truncate commit the manifest edit first. Once it is durable, the files are marked as
  * removed, and are deleted when their last reader finishes. A crash in between leaves unreferenced
  * files, which the next open removes. */
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/container/compare.h"
 #include "base/log.h"
@@ -145,9 +146,11 @@ void lsmi_version_release(struct lsmi_version *version)
 }
 
 /* Applies the table's caching options to the blocks that are read from now on from the SSTables of
- * its version, and notes whether any has large rows. Under table->lock. */
+ * its version, and notes whether any has large rows. */
 static void adopt_sstables(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     const struct lsm_table_caching *caching = &table->desc->desc.caching;
     for (size_t i = 0; i < table->version->sstable_count; i++) {
         struct lsm_sstable *sst = table->version->sstables[i];
@@ -161,6 +164,7 @@ static void adopt_sstables(struct lsm_table *table)
 
 struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_version *version)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
     BASE_ASSERT(version->memtables[0] == table->memtable);
     struct lsmi_version *old = table->version;
     lsmi_snapshots_pin_table(table);
@@ -175,6 +179,7 @@ struct lsmi_version *lsmi_version_swap(struct lsm_table *table, struct lsmi_vers
 struct lsmi_version *lsmi_version_swap_changed(struct lsm_table *table,
                                                struct lsmi_version *version)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
     lsmi_change_note_table(table);
     lsmi_table_forget_dead_ranges(table);
     return lsmi_version_swap(table, version);
@@ -182,6 +187,7 @@ struct lsmi_version *lsmi_version_swap_changed(struct lsm_table *table,
 
 void lsmi_table_forget_dead_ranges(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
     table->generation++;
     lsmi_dead_cache_forget_table(table->store->dead_ranges, table->id);
 }
@@ -397,11 +403,13 @@ static int open_sstable(struct lsm_store *store, const struct lsmi_manifest_ssta
     return BASE_OK;
 }
 
-/* Opens the SSTables that the manifest lists for the table, and their indexes. The caller holds
- * manifest_lock. Even after a failure, the caller releases the *count SSTables and frees *out. */
+/* Opens the SSTables that the manifest lists for the table, and their indexes. Even after a
+ * failure, the caller releases the *count SSTables and frees *out. */
 static int open_sstables(struct lsm_store *store, const struct lsm_table_desc *desc,
                          struct lsm_sstable ***out, size_t *count, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&store->manifest_lock);
+
     const struct lsmi_manifest *m = &store->manifest;
     if (!(*out = calloc(m->sstable_count + 1, sizeof **out)))
         return base_err_no_memory(err, NULL);
@@ -453,7 +461,9 @@ static struct lsm_table *table_new(struct lsm_store *store, const struct lsm_tab
     }
     store->sstable_bytes += table->version->sstable_bytes;
     table->maintenance.runs_at_rest = table->version->run_count;
+    pthread_mutex_lock(&table->lock);
     adopt_sstables(table);
+    pthread_mutex_unlock(&table->lock);
     return table;
 }
 
@@ -474,10 +484,12 @@ void lsmi_note_dropped_table(struct lsm_store *store, struct base_uuid id)
 }
 
 /* If a new table may have the id of a dropped one (CREATE TABLE … WITH ID), makes every replay skip
- * the existing log records of that id, as a truncation does. The caller holds manifest_lock. */
+ * the existing log records of that id, as a truncation does. */
 static int skip_records_of_dropped_table(struct lsm_store *store, struct base_uuid id,
                                          struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&store->manifest_lock);
+
     uint64_t bit;
     _Atomic uint64_t *word = find_dropped_bit(store, id, &bit);
     if (!store->replayed || store->options.read_only || !(atomic_load(word) & bit))
@@ -551,10 +563,12 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
 
 /* Applies index changes after the description has been replaced: removes the files of dropped
  * indexes, and switches to a memtable that maintains the current ones. If the switch fails (NOMEM),
- * queries do not use a new index until the next switch. The caller holds manifest_lock. */
+ * queries do not use a new index until the next switch. */
 static int alter_indexes(struct lsm_table *table, struct model_indexer *before,
                          struct model_indexer *now, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     if (!before && !now)
         return BASE_OK;
     /* Dropping an index cancels its build. The job starts again if other indexes need it. */
@@ -702,11 +716,12 @@ static void set_truncating(struct lsm_table *table, bool truncating)
     pthread_mutex_unlock(&table->lock);
 }
 
-/* Discards the table's SSTables and all memtables but the active one. The caller holds
- * manifest_lock and has switched the memtable, so these contain everything written before the
- * switch. */
+/* Discards the table's SSTables and all memtables but the active one. The caller has switched the
+ * memtable, so these contain everything written before the switch. */
 static int truncate_locked(struct lsm_table *table, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     struct lsm_store *store = table->store;
     set_truncating(table, true);
     lsmi_lock_exclusive(store);
@@ -754,6 +769,7 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     if (!version)
         return base_err_no_memory(err, "truncate");
 
+    pthread_mutex_lock(&store->manifest_lock);
     lsmi_change_begin(store, 1);
     pthread_mutex_lock(&table->lock);
     table->memtable = empty;
@@ -762,6 +778,7 @@ static int truncate_in_memory(struct lsm_table *table, struct base_err *err)
     lsmi_fences_replace(table, NULL);
     pthread_mutex_unlock(&table->lock);
     lsmi_change_end(store);
+    pthread_mutex_unlock(&store->manifest_lock);
 
     lsmi_version_release(version);
     return BASE_OK;

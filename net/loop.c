@@ -19,6 +19,7 @@
  * 7. A runner that may lend the loop sleeps on `idle_fd`, which only tells it that there are
  *    events. A thread that has not waited recently can therefore take the loop and give it back
  *    without waking the runner. It mutes the events meanwhile, and sets the runner's alarm. */
+#include "base/assert_locked.h"
 #include "net/net_private.h"
 
 #include <errno.h>
@@ -181,9 +182,11 @@ static void set_muted(const struct net_loop *loop, bool is_muted)
 }
 
 /* Takes the loop from an idle runner for a thread that will soon wait, unless that is in a series
- * of waits or not alone (invariant 7). The caller holds the lock. */
+ * of waits or not alone (invariant 7). */
 static void take_if_idle(struct net_loop *loop)
 {
+    BASE_ASSERT_LOCKED(&loop->lock);
+
     struct loan *loan = &loop->loan;
     if (!loan->is_runner_idle || loan->holder != HOLDER_RUNNER || loan->waiter_count)
         return;
@@ -196,9 +199,11 @@ static void take_if_idle(struct net_loop *loop)
     set_alarm(loan, now_ns + LOAN_NS);
 }
 
-/* Makes the runner take the loop back, if it is lent or about to be. The caller holds the lock. */
+/* Makes the runner take the loop back, if it is lent or about to be. */
 static void recall(struct loan *loan)
 {
+    BASE_ASSERT_LOCKED(&BASE_CONTAINER(loan, struct net_loop, loan)->lock);
+
     if (loan->holder != HOLDER_RUNNER || loan->is_requested)
         loan->is_recalled = true;
     if (loan->holder == HOLDER_NOBODY && loan->is_runner_idle)
@@ -423,9 +428,11 @@ static int iterate(struct net_loop *loop, uint64_t until_ns, struct base_err *er
 
 /* The runner. */
 
-/* Sleeps while the loop is lent, and takes it back (invariant 6). The caller holds the lock. */
+/* Sleeps while the loop is lent, and takes it back (invariant 6). */
 static void wait_for_return(struct net_loop *loop)
 {
+    BASE_ASSERT_LOCKED(&loop->lock);
+
     struct loan *loan = &loop->loan;
     for (;;) {
         const uint64_t return_count = loan->return_count;
@@ -554,10 +561,11 @@ bool net_loop_is_current(struct net_loop *loop)
 }
 
 /* Returns true if the calling thread has borrowed the loop. Taking it from the runner costs as much
- * as a loan saves, so a thread does that only if it has just waited before. The caller holds the
- * lock. */
+ * as a loan saves, so a thread does that only if it has just waited before. */
 static bool borrow(struct net_loop *loop, uint64_t now_ns)
 {
+    BASE_ASSERT_LOCKED(&loop->lock);
+
     struct loan *loan = &loop->loan;
 
     if (loan->waiter_count > 1)
@@ -585,9 +593,11 @@ static bool borrow(struct net_loop *loop, uint64_t now_ns)
 }
 
 /* Ends a loan. A runner that has slept through it gets the loop back at once, with an alarm for the
- * work that the borrower has left. The caller holds the lock. */
+ * work that the borrower has left. */
 static void give_back(struct net_loop *loop)
 {
+    BASE_ASSERT_LOCKED(&loop->lock);
+
     struct loan *loan = &loop->loan;
     loan->holder = loan->is_runner_idle ? HOLDER_RUNNER : HOLDER_NOBODY;
     loan->return_count++;
@@ -604,10 +614,11 @@ static void give_back(struct net_loop *loop)
 }
 
 /* Runs the borrowed loop until `done` is posted, `until_ns` passes or the loop is recalled, and
- * then gives it up. Returns true if it has decremented `done`. The caller holds the lock, which is
- * released meanwhile. */
+ * then gives it up. Returns true if it has decremented `done`. It releases the lock meanwhile. */
 static bool run_borrowed(struct net_loop *loop, sem_t *done, uint64_t until_ns)
 {
+    BASE_ASSERT_LOCKED(&loop->lock);
+
     struct loan *loan = &loop->loan;
     bool is_done, is_late;
 

@@ -23,6 +23,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/quote.h"
@@ -626,6 +627,8 @@ int nodei_enable_writes(struct node *node, struct base_err *err)
 
 int nodei_take_over_or_attach(struct node *node, struct base_err *err)
 {
+    BASE_ASSERT_WRITE_LOCKED(&node->owner_lock);
+
     int rc = nodei_own_or_attach(node, NULL, err);
     if (rc != BASE_OK && node->lock_fd >= 0)
         nodei_release_ownership(node); /* undo the partial takeover */

@@ -290,9 +290,11 @@ static int check_matches_existing(const struct job *job, const struct cli_cluste
 }
 
 /* Builds the plan and checks that its options agree. For a new cluster, also chooses or checks the
- * ports. Requires the lock. */
+ * ports. */
 static int build_and_check_plan(const struct job *job, struct cli_cluster *cluster)
 {
+    BASE_ASSERT(job->cluster->lock_fd >= 0);
+
     BASE_TRY(plan_cluster(job, cluster));
     if (job->any_port && !cli_cluster_exists(cluster))
         return cli_cluster_choose_port(cluster, job->err);

@@ -3,6 +3,7 @@
  * and adopts a newer record. It reports the backup only after several such samples. */
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/scoped.h"
 #include "features/admin/monitor.h"
 #include "features/admin/render/render.h"
@@ -11,9 +12,11 @@
 /* A point is late after two intervals and SLACK_S. */
 enum { SLACK_S = 40, INQUIRY_COUNT = 10, INQUIRY_TIMEOUT_MS = 1000, RESPONSE_SIZE_MAX = 16 << 20 };
 
-/* The caller holds m->record_mutex. The record takes effect even if it cannot be stored. */
+/* The record takes effect even if it cannot be stored. */
 static int store(struct admini_monitor *m, struct admini_following following, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&m->record_mutex);
+
     pthread_mutex_lock(&m->mutex);
     m->following = following;
     pthread_mutex_unlock(&m->mutex);

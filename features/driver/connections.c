@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "base/message.h"
 #include "features/driver/driver_private.h"
@@ -159,6 +160,8 @@ bool driveri_is_final_connect_result(int rc)
 
 bool driveri_has_other_live_host(const struct driveri_client *f, size_t host)
 {
+    BASE_ASSERT_LOCKED(&f->pool.mutex);
+
     for (size_t i = 0; i < f->cluster.host_count; i++)
         if (i != host && f->cluster.hosts[i].is_up)
             return true;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "features/driver/driver_private.h"
@@ -87,9 +88,11 @@ static bool find_prepared(struct driveri_client *f, struct base_slice text,
     return found;
 }
 
-/* Empties the cache. The caller must hold the mutex of the pool. */
+/* Empties the cache. */
 static void free_prepared_entries(struct driveri_client *f)
 {
+    BASE_ASSERT_LOCKED(&f->pool.mutex);
+
     BASE_HASH_FOREACH (struct driveri_prepared, p, &f->prepared, by_text) {
         base_hash_remove(&f->prepared, &p->by_text);
         free(p);

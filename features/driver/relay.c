@@ -2,6 +2,7 @@
  * them. That schema is the cluster's own, with its IDs and its epoch. */
 #include "node/backend/relay.h"
 
+#include "base/assert_locked.h"
 #include "base/consistency.h"
 #include "features/driver/driver_private.h"
 #include "model/schema/schema.h"
@@ -43,6 +44,8 @@ static int get_response(const struct cql_result_info *result, struct response *o
 int driveri_fetch_schema(struct driveri_client *f, const struct node_session *session,
                          struct base_arena *arena, struct model_schema **out, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&f->node->ddl_mutex);
+
     uint8_t request[NODE_RELAY_HEAD_LEN + sizeof f->version] = {NODE_RELAY_GET_SCHEMA};
     const struct cql_value value = {CQL_VALUE_SET, {request, sizeof request}};
     const struct cql_query query = {.text = BASE_SLICE_LIT(NODE_RELAY_REQUEST),

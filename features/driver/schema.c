@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "base/log.h"
@@ -441,10 +442,11 @@ static int describe_changed_schema(struct driveri_client *f, const struct node_s
     return BASE_OK;
 }
 
-/* Publishes a new snapshot if the server's schema has changed, and renews the lease. The caller
- * holds ddl_mutex. */
+/* Publishes a new snapshot if the server's schema has changed, and renews the lease. */
 static int check_schema(struct node *node, const struct node_session *session, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     struct driveri_client *f = node->foreign;
     struct model_schema *schema = NULL;
     BASE_AUTO_ARENA(arena);
@@ -474,6 +476,8 @@ static int check_schema(struct node *node, const struct node_session *session, s
 static int check_schema_once(struct node *node, const struct node_session *session,
                              uint64_t begun_ns, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     struct driveri_client *f = node->foreign;
     if (begun_ns >= f->schema_failed_ns + LEASE_NS) {
         base_err_clear(&f->schema_error);

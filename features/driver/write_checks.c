@@ -6,6 +6,7 @@
  *  - The transaction must not add to a counter that it has deleted, which Cassandra would ignore.
  *
  * The first two are best effort. What they miss, the server reports at COMMIT. */
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/consistency.h"
 #include "features/driver/driver_private.h"
@@ -74,11 +75,12 @@ static int probe_partition(struct node_session *session, const struct model_tabl
     return rc;
 }
 
-/* Returns the cache entry for `key`, or else one that has expired, or else NULL. The caller holds
- * the mutex of f->pool. */
+/* Returns the cache entry for `key`, or else one that has expired, or else NULL. */
 static struct driveri_cached_probe *find_probe(struct driveri_client *f, uint64_t key,
                                                uint64_t now_ms)
 {
+    BASE_ASSERT_LOCKED(&f->pool.mutex);
+
     struct driveri_cached_probe *expired = NULL;
     for (size_t i = 0; i < BASE_COUNT(f->cached_probes); i++) {
         struct driveri_cached_probe *entry = &f->cached_probes[i];

@@ -33,6 +33,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "lsm/catalog/catalog.h"
 #include "lsm/catalog/lmdb_file.h"
@@ -197,9 +198,11 @@ static int validate_file(struct lmdb_catalog *c, const char *path, size_t size,
 }
 
 /* Validates the file unless its size and modification time match c->validated. A missing or
- * initially empty file passes, because LMDB initializes it. The caller holds `file_lock`. */
+ * initially empty file passes, because LMDB initializes it. */
 static int validate_if_changed(struct lmdb_catalog *c, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&c->file_lock);
+
     char path[PATH_MAX];
     struct stat st;
     get_data_path(c, path);
@@ -593,7 +596,11 @@ static int open_env(struct lmdb_catalog *c, bool *created, struct base_err *err)
 
     if (stat(c->dir, &c->opened_dir) != 0)
         return fail_env(c, "open", errno, err);
-    BASE_TRY(validate_if_changed(c, err));
+    pthread_mutex_lock(&c->file_lock);
+    const int rc = validate_if_changed(c, err);
+    pthread_mutex_unlock(&c->file_lock);
+    BASE_TRY(rc);
+
     c->is_writable = c->validated.st_size == 0;
     if (c->is_writable) /* otherwise the validation has checked them */
         BASE_TRY(check_entries(c, err));

@@ -2,6 +2,7 @@
  *
  * The buffers may hold more than the disk can take, so they must be able to leave in parts. A part
  * ends at a mark, because a replay can only resume between two commit log records. */
+#include "base/assert_locked.h"
 #include "lsm/cdc/capture.h"
 
 enum { MARKS_PER_BUFFER = 128 };
@@ -91,6 +92,8 @@ static void discard_older_half(struct lsmi_changes *changes, struct lsmi_capture
 int lsmi_capture_append(struct lsmi_changes *changes, struct lsmi_capture *c,
                         const struct lsmi_capture_mark *end, bool is_urgent, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     int rc;
     while ((rc = append_part(changes, c, end, c->sealed.len, err)) == BASE_E_NOSPACE) {
         const bool is_useful = lsmi_changes_count_discardable(changes) >= c->sealed.len;

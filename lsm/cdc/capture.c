@@ -1,6 +1,7 @@
 /* The set of a store's change logs, and the limit on their total size (lsm/cdc/capture.h). */
 #include "lsm/cdc/capture.h"
 
+#include "base/assert_locked.h"
 #include "base/health/degraded.h"
 
 enum { OVERDRAFT_MIN = 256 << 10, LOGS_PER_TABLE_MAX = 4096 };
@@ -42,6 +43,8 @@ int lsmi_changes_open(struct lsmi_changes *changes, const struct lsm_options *st
 struct lsmi_change_log *lsmi_changes_find_log(const struct lsmi_changes *changes,
                                               struct base_uuid table_id, struct base_uuid id)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     struct lsmi_change_log *log = changes->logs;
     while (log && !(base_uuid_equal(log->id, id) && base_uuid_equal(log->table_id, table_id)))
         log = log->next;
@@ -51,6 +54,8 @@ struct lsmi_change_log *lsmi_changes_find_log(const struct lsmi_changes *changes
 struct lsmi_change_log *lsmi_changes_find_own_log(const struct lsmi_changes *changes,
                                                   struct base_uuid table_id)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     struct lsmi_change_log *own = NULL;
     for (struct lsmi_change_log *log = changes->logs; log; log = log->next)
         if (base_uuid_equal(log->table_id, table_id) && log->is_durable && !log->state.is_adopted &&
@@ -62,6 +67,8 @@ struct lsmi_change_log *lsmi_changes_find_own_log(const struct lsmi_changes *cha
 struct lsmi_change_log *lsmi_changes_add_log(struct lsmi_changes *changes,
                                              struct base_uuid table_id, struct base_uuid id)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     struct lsmi_change_log *log = lsmi_change_log_new(&changes->config, table_id, id);
     if (log) {
         log->next = changes->logs;
@@ -73,6 +80,8 @@ struct lsmi_change_log *lsmi_changes_add_log(struct lsmi_changes *changes,
 int lsmi_changes_adopt_piece(struct lsmi_changes *changes, const struct lsmi_change_piece *piece,
                              struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     size_t count = 0;
     bool is_captured = false;
     struct lsmi_change_log *log;
@@ -116,6 +125,8 @@ static bool may_discard(const struct lsmi_changes *changes, const struct lsmi_ch
 /* A log that is still being adopted does not count, because no consumer could trim it. */
 void lsmi_changes_count_space(struct lsmi_changes *changes)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     uint64_t total = 0, kept = 0;
     for (const struct lsmi_change_log *log = changes->logs; log; log = log->next) {
         const uint64_t size = log->is_durable ? lsmi_change_log_get_size(log) : 0;
@@ -128,12 +139,15 @@ void lsmi_changes_count_space(struct lsmi_changes *changes)
 
 uint64_t lsmi_changes_count_discardable(struct lsmi_changes *changes)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
     lsmi_changes_count_space(changes);
     return atomic_load(&changes->disk_bytes) - atomic_load(&changes->kept_bytes);
 }
 
 int lsmi_changes_discard_oldest(struct lsmi_changes *changes, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     struct lsmi_change_log *oldest = NULL;
     for (struct lsmi_change_log *log = changes->logs; log; log = log->next)
         if (log->is_durable && log->segment_count && may_discard(changes, log) &&
@@ -154,6 +168,8 @@ int lsmi_changes_discard_oldest(struct lsmi_changes *changes, struct base_err *e
 
 int lsmi_changes_enforce_limit(struct lsmi_changes *changes, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&changes->io_lock);
+
     int rc = BASE_OK;
     lsmi_changes_count_space(changes);
     while (rc == BASE_OK && atomic_load(&changes->disk_bytes) > changes->size_max)

@@ -19,6 +19,7 @@
  * Locking: `lock` guards all fields. It is held while a record is written, which orders the
  * records, but not during a sync. The thread that sets `syncing` syncs on behalf of all waiters. */
 #include "lsm/commitlog/commitlog.h"
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "lsm/commitlog/commitlog_private.h"
@@ -103,9 +104,11 @@ void lsmi_segment_inspect_header(struct base_slice bytes, struct lsm_records_hea
                                                    base_checksum(bytes.data, 40)};
 }
 
-/* Makes all later writes fail. Only the first cause is kept. The caller holds the lock. */
+/* Makes all later writes fail. Only the first cause is kept. */
 static void stop_writes(struct lsmi_log *log, const struct base_err *cause)
 {
+    BASE_ASSERT_LOCKED(&log->lock);
+
     if (log->cause.code == BASE_OK)
         base_err_copy(&log->cause, cause);
     log->stopped = true;
@@ -245,10 +248,12 @@ static bool is_in_file(const struct lsmi_log *log, const uint8_t *bytes, size_t 
 }
 
 /* Writes a record at the write offset of the newest segment. The payload must already be in the
- * buffer. The caller holds the lock. */
+ * buffer. */
 static int record_write(struct lsmi_log *log, uint32_t payload_len, uint32_t kind, uint32_t count,
                         struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&log->lock);
+
     struct base_err own;
     base_err_clear(&own);
     err = err ? err : &own;
@@ -351,6 +356,8 @@ static void activate_spare(struct lsmi_log *log)
  * switching to a new segment if necessary. */
 static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&log->lock);
+
     /* Recheck after each wait, since another writer may have switched segments. */
     for (;; pthread_cond_wait(&log->changed, &log->lock)) {
         if (segment_has_space(log, size))
@@ -391,11 +398,11 @@ static int ensure_segment_space(struct lsmi_log *log, uint64_t size, struct base
 
 /* Appending. */
 
-/* Appends a record, switching segments if necessary, and sets *position to its start. The caller
- * holds the lock. */
+/* Appends a record, switching segments if necessary, and sets *position to its start. */
 static int append_record(struct lsmi_log *log, struct base_slice payload, uint32_t kind,
                          uint32_t count, uint64_t *position, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&log->lock);
     BASE_ASSERT(log->replayed);
     if (log->cause.code)
         return fail_stopped(log, err);
@@ -471,6 +478,7 @@ int lsmi_log_append_note(struct lsmi_log *log, uint32_t kind, struct base_slice 
  * discarded while `syncing` is set, so the list remains valid. */
 static int sync_segments(struct lsmi_log *log, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&log->lock);
     BASE_ASSERT(!log->syncing && log->newest && log->unsynced);
     log->syncing = true;
     struct lsmi_segment *last = log->newest, *at = log->unsynced;
@@ -583,6 +591,8 @@ static void segments_remove(struct lsmi_log *log, struct lsmi_segment *segment)
 
 void lsmi_log_retain_oldest(struct lsmi_log *log)
 {
+    BASE_ASSERT_LOCKED(&log->lock);
+
     struct lsmi_segment *segment = log->oldest, **end = &log->retained;
     while (*end)
         end = &(*end)->next;
@@ -665,7 +675,10 @@ static int seal_newest_segment(struct lsmi_log *log, struct base_err *err)
         return BASE_OK;
     BASE_TRY(lsmi_log_sync(log, UINT64_MAX, err));
     BASE_TRY(buf_reserve(log, 0, err));
-    BASE_TRY(record_write(log, 0, LSM_RECORD_END, 0, err));
+    pthread_mutex_lock(&log->lock);
+    const int rc = record_write(log, 0, LSM_RECORD_END, 0, err);
+    pthread_mutex_unlock(&log->lock);
+    BASE_TRY(rc);
     BASE_TRY(base_file_truncate(log->newest->file, log->offset, err));
     return base_file_sync(log->newest->file, err);
 }

@@ -481,7 +481,9 @@ static int remove_obsolete_segments(struct lsmi_log *log, struct base_err *err)
         const bool is_retained = log->shipping_id && segment_open(&r, segment, NULL) == BASE_OK;
         lsmi_record_file_fini(&r.file);
         if (is_retained) {
+            pthread_mutex_lock(&log->lock);
             lsmi_log_retain_oldest(log);
+            pthread_mutex_unlock(&log->lock);
             continue;
         }
 

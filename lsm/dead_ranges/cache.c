@@ -15,6 +15,7 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "base/assert_locked.h"
 #include "base/container/hash_table.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
@@ -106,6 +107,8 @@ static struct lsmi_dead_entry *find_entry(struct lsmi_dead_shard *shard, struct 
 
 static void remove_entry(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e)
 {
+    BASE_ASSERT_LOCKED(&shard->lock);
+
     for (struct lsmi_dead_watch *watch = e->watches; watch; watch = watch->next)
         watch->entry = NULL;
     atomic_fetch_sub_explicit(&shard->cache->filter[e->link.hash % FILTER_SIZE], 1,
@@ -135,6 +138,8 @@ static void update_size(struct lsmi_dead_shard *shard, struct lsmi_dead_entry *e
 static struct lsmi_dead_entry *find_or_add_entry(struct lsmi_dead_shard *shard,
                                                  struct base_uuid table_id, struct base_slice pkey)
 {
+    BASE_ASSERT_LOCKED(&shard->lock);
+
     struct lsmi_dead_entry *e = find_entry(shard, table_id, pkey);
     if (e || !(e = malloc(sizeof *e + pkey.len)))
         return e;
@@ -161,8 +166,11 @@ void lsmi_dead_cache_free(struct lsmi_dead_cache *cache)
 {
     for (size_t i = 0; cache && i < SHARD_COUNT; i++) {
         struct lsmi_dead_shard *shard = &cache->shards[i];
+        pthread_mutex_lock(&shard->lock);
         while (TAILQ_FIRST(&shard->lru))
             remove_entry(shard, TAILQ_FIRST(&shard->lru));
+        pthread_mutex_unlock(&shard->lock);
+
         BASE_ASSERT(shard->size == 0);
         base_hash_fini(&shard->entries);
         lsmi_range_set_fini(&shard->scratch);

@@ -12,6 +12,7 @@
 
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "lsm/core/index_key.h"
@@ -147,10 +148,10 @@ bool lsmi_component_exists(struct lsm_sstable *sst, uint32_t index_id)
     return exists;
 }
 
-/* Removes a component from the list and returns its reference to the caller, which must hold
- * `components_lock`. */
+/* Removes a component from the list and returns its reference to the caller. */
 static struct lsm_sstable *detach_component(struct lsm_sstable *sst, size_t at)
 {
+    BASE_ASSERT_LOCKED(&sst->components_lock);
     struct lsm_sstable *file = sst->components[at].file;
     sst->components[at] = sst->components[--sst->component_count];
     return file;
@@ -161,7 +162,9 @@ static struct lsm_sstable *detach_component(struct lsm_sstable *sst, size_t at)
 static void free_components(struct lsm_sstable *sst, bool removed)
 {
     while (sst->component_count) {
+        pthread_mutex_lock(&sst->components_lock);
         struct lsm_sstable *file = detach_component(sst, 0);
+        pthread_mutex_unlock(&sst->components_lock);
         if (removed)
             lsmi_sst_mark_removed(file);
         lsmi_sst_release_in_place(file);

@@ -7,6 +7,7 @@
  * Invariant: a node calls lsm_table_set_owned_ranges before it accepts rows for a newly acquired
  * range. The owned ranges that a compaction reads after choosing its inputs therefore cover all
  * owned rows in those inputs. */
+#include "base/assert_locked.h"
 #include "base/scoped.h"
 #include "lsm/store_private.h"
 
@@ -203,6 +204,8 @@ int lsm_cleanup(struct lsm_store *store, struct lsm_table *table, const struct l
 int lsmi_load_hidden(struct lsm_store *store, struct lsm_sstable *sst, uint64_t generation,
                      struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&store->manifest_lock);
+
     const struct lsmi_manifest *m = &store->manifest;
     for (size_t i = 0; i < m->hidden_count; i++)
         if (m->hidden[i].sstable_id == sst->info.id)
@@ -211,11 +214,13 @@ int lsmi_load_hidden(struct lsm_store *store, struct lsm_sstable *sst, uint64_t 
 }
 
 /* Durably hides each range in the SSTables of the table's version that have data there, and sets
- * *found if there are any. The caller holds manifest_lock. */
+ * *found if there are any. */
 static int hide_ranges(struct lsm_table *table, const struct lsmi_version *version,
                        const struct lsm_token_range *tokens, size_t count, bool *found,
                        struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     struct lsm_store *store = table->store;
     struct base_buf edit = LSMI_EDIT_INIT;
     for (size_t i = 0; i < version->sstable_count; i++) /* a compaction failed after its edit */

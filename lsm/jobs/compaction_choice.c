@@ -14,6 +14,7 @@
  *  3. A compaction is limited to a fraction of the store, and is planned to fit into the free
  *     space. If none fits, the smallest is tried anyway, because its output may be much smaller
  *     than its inputs. A compaction that runs out of space is followed by a smaller one. */
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "lsm/sstable/format.h"
@@ -217,10 +218,11 @@ static void plan_single(struct planning *p, const struct lsm_sstable *sst, unsig
 
 /* Requests. */
 
-/* Gives all SSTables of the table the mark of a request, or takes it from them. Under
- * table->lock. */
+/* Gives all SSTables of the table the mark of a request, or takes it from them. */
 static void set_marks(struct lsm_table *table, unsigned mark, bool is_set)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     for (size_t i = 0; i < table->version->sstable_count; i++) {
         if (is_set)
             table->version->sstables[i]->claims |= mark;
@@ -245,6 +247,8 @@ static uint64_t find_major_id(const struct lsmi_version *version)
 
 void lsmi_update_requests(struct lsmi_compact *c)
 {
+    BASE_ASSERT_LOCKED(&c->job.table->lock);
+
     struct lsm_table *table = c->job.table;
     struct lsmi_maintenance *m = &table->maintenance;
     struct lsmi_request *rewrite = c->job.request;

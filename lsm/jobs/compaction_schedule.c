@@ -19,6 +19,7 @@
  * may still be durable, so the outputs are kept and the edit is retried. */
 #include "lsm/store_private.h"
 
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/log.h"
@@ -242,9 +243,11 @@ static void publish_progress(struct lsmi_compact *c, double fraction)
     pthread_mutex_unlock(&c->job.table->lock);
 }
 
-/* Sets the compaction's parts of the store's totals. The caller holds queue_lock. */
+/* Sets the compaction's parts of the store's totals. */
 static void set_reservation(struct lsmi_compact *c, uint64_t reserved, uint64_t unwritten)
 {
+    BASE_ASSERT_LOCKED(&c->job.table->store->queue_lock);
+
     struct lsm_store *store = c->job.table->store;
     store->reserved_bytes += reserved - c->reserved_bytes;
     store->unwritten_bytes += unwritten - c->unwritten_bytes;
@@ -483,9 +486,11 @@ static enum base_log_level get_log_level(const struct lsmi_compact *c)
 }
 
 /* Updates the table's lag. Compaction has caught up if no merge is due and no small one is running.
- * If it fails, neither priority nor slower writers would help. The caller holds table->lock. */
+ * If it fails, neither priority nor slower writers would help. */
 static void update_lag(struct lsm_table *table, uint64_t merge_count)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsmi_maintenance *m = &table->maintenance;
     const size_t runs = table->version->run_count;
     bool is_behind = merge_count > 0, is_failing = false;
@@ -700,9 +705,11 @@ static int commit_edit(const struct lsmi_compact *c, const struct lsmi_fences *s
 }
 
 /* Returns whether data has arrived since the inputs were chosen that a purged tombstone may have
- * shadowed. The caller holds table->lock. */
+ * shadowed. */
 static bool has_late_data(const struct lsmi_compact *c)
 {
+    BASE_ASSERT_LOCKED(&c->job.table->lock);
+
     struct lsm_table *table = c->job.table;
     const struct lsmi_version *version = table->version;
     int64_t input_ts_max = INT64_MIN;
@@ -720,10 +727,12 @@ static bool has_late_data(const struct lsmi_compact *c)
 
 /* Gives the outputs the marks of the requests that still have to handle the inputs' data. The merge
  * of a part of a shard passes its own mark on only if it has reduced the number of files, so that
- * its request ends. The caller holds table->lock. */
+ * its request ends. */
 static void pass_on_marks(const struct lsmi_compact *c, struct lsm_sstable *const *outputs,
                           size_t count)
 {
+    BASE_ASSERT_LOCKED(&c->job.table->lock);
+
     unsigned marks = 0;
     for (size_t i = 0; i < c->input_count; i++)
         marks |= c->inputs[i]->claims & ~(unsigned)LSMI_CLAIM_INPUT;
@@ -736,11 +745,12 @@ static void pass_on_marks(const struct lsmi_compact *c, struct lsm_sstable *cons
 }
 
 /* Commits the compaction and installs the new version. `salvaged` holds the table's fences after a
- * salvage. Sets *out to the previous version, which the caller releases. The caller holds
- * manifest_lock. */
+ * salvage. Sets *out to the previous version, which the caller releases. */
 static int commit_locked(struct lsmi_compact *c, struct lsmi_fences *salvaged,
                          struct lsmi_version **out, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&c->job.table->store->manifest_lock);
+
     struct lsm_table *table = c->job.table;
     struct lsm_store *store = table->store;
     struct lsmi_version_change change = {.removed = c->inputs, .removed_count = c->input_count};
@@ -772,9 +782,11 @@ static int commit_locked(struct lsmi_compact *c, struct lsmi_fences *salvaged,
 }
 
 /* Returns whether data has arrived since the expired inputs were chosen that they must go on
- * shadowing. The caller holds manifest_lock. */
+ * shadowing. */
 static bool is_drop_overtaken(const struct lsmi_compact *c)
 {
+    BASE_ASSERT_LOCKED(&c->job.table->store->manifest_lock);
+
     struct lsm_table *table = c->job.table;
     /* An input is absent if an earlier attempt committed the edit. */
     return c->drops_unread &&

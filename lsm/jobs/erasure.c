@@ -7,6 +7,7 @@
  * a later write, and no backup or stream can carry them to another replica. */
 #include "lsm/store_private.h"
 
+#include "base/assert_locked.h"
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 
@@ -89,6 +90,7 @@ bool lsmi_is_erasing(const struct lsm_table *table, int64_t first, int64_t last)
 
 void lsmi_end_erasure(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
     get_request_job(table)->request = NULL;
     lsm_overlay_release(table->erasure.tombstones);
     table->erasure.tombstones = NULL;

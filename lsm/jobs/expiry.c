@@ -14,6 +14,7 @@
  *     wrote it (`purged_before_s`). */
 #include "lsm/store_private.h"
 
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "lsm/memtable/memtable.h"
 #include "lsm/sstable/format.h"
@@ -139,6 +140,8 @@ static bool can_drop(const struct survey *s, const struct lsm_sstable *sst)
 bool lsmi_expiry_can_drop(struct lsm_table *table, const struct lsm_table_desc *desc,
                           struct lsm_sstable *const *sstables, size_t count)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     struct lsmi_version *version = lsmi_version_acquire(table);
     const struct survey s = begin_survey(table, version, desc);
     size_t i = 0;
@@ -358,10 +361,11 @@ static void wake_table(struct lsm_table *table)
  *     then recomputes what is due, so a needless wakeup is harmless and none is missed.
  *  2. The job is not counted in store->jobs, because lsm_quiesce must not wait for it. */
 
-/* Posts the job for timer->due_ns, if there is a need. The caller holds the timer's lock, and the
- * executor does not have the job. */
+/* Posts the job for timer->due_ns, if there is a need. The executor must not have the job. */
 static void post_job(struct lsm_store *store)
 {
+    BASE_ASSERT_LOCKED(&store->timer.lock);
+
     struct lsmi_timer *timer = &store->timer;
     const uint64_t now_ns = lsmi_now_ns(store);
     timer->is_posted = timer->due_ns != LSMI_NEVER_NS && !lsmi_is_stopping(store);

@@ -9,6 +9,7 @@
  * open removes them, and the commit log still has the records. The edit atomically adds the files
  * and moves the table's replay position past those records. Only then is the log space released. A
  * failed commit may still be durable, so its files are kept and the same edit is retried. */
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
@@ -93,6 +94,9 @@ uint64_t lsmi_find_oldest_needed_position(struct lsm_store *store,
                                           const struct lsmi_memtable *except,
                                           const struct lsm_table *except_table)
 {
+    BASE_ASSERT_LOCKED(&store->manifest_lock);
+    BASE_ASSERT_WRITE_LOCKED(&store->switch_lock);
+
     uint64_t low = lsmi_store_position(store);
 
     /* Recovery does not examine the log before this position, so a power cut would leave a gap in a
@@ -319,10 +323,11 @@ static bool is_memtable_live(struct lsm_table *table, const struct lsmi_memtable
 }
 
 /* Commits the manifest edit that adds the SSTables, advances the table's replay position, and
- * records that the commit log is needed from position *low on. Then installs the new version. The
- * caller holds manifest_lock. */
+ * records that the commit log is needed from position *low on. Then installs the new version. */
 static int commit_locked(struct lsm_table *table, uint64_t *low, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
+
     struct lsm_store *store = table->store;
     struct lsmi_flush *f = &table->flush;
     struct lsmi_version_change change = {.retired = f->memtable};

@@ -13,6 +13,7 @@
  * checked for missing ones when it ends. */
 #include "lsm/store_private.h"
 
+#include "base/assert_locked.h"
 #include "base/container/listing.h"
 #include "base/log.h"
 #include "lsm/index/admin.h"
@@ -48,9 +49,11 @@ static struct lsm_sstable *find_unindexed_sstable(const struct lsmi_version *ver
 
 /* Rebuilds. */
 
-/* Returns whether an unfinished rebuild includes the index. The caller holds table->lock. */
+/* Returns whether an unfinished rebuild includes the index. */
 static bool is_index_in_rebuild(const struct lsm_table *table, uint32_t index_id)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     const struct lsmi_request *rebuild = table->index_job.job.request;
     for (size_t i = 0; rebuild && !rebuild->is_done && i < rebuild->index_count; i++)
         if (rebuild->index_ids[i] == index_id)
@@ -95,6 +98,8 @@ static struct lsm_sstable *pick_for_rebuild(struct lsm_table *table)
 
 void lsmi_index_stop_rebuild(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsmi_index_job *j = &table->index_job;
     j->job.is_abandoned |= j->serves_rebuild;
     j->serves_rebuild = false;
@@ -297,6 +302,7 @@ int lsm_index_poll_build(struct lsm_table *table, bool *is_running, struct base_
 
 void lsmi_index_prune(struct lsm_table *table, struct lsm_sstable *sst)
 {
+    BASE_ASSERT_LOCKED(&table->store->manifest_lock);
     struct lsmi_desc *desc = lsmi_desc_acquire(table);
     lsmi_components_prune(sst, desc->desc.indexer);
     lsmi_desc_release(desc);

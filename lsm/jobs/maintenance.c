@@ -4,6 +4,7 @@
  * lsm/jobs/compaction_schedule.c. */
 #include "lsm/store_private.h"
 
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "lsm/sstable/format.h"
 
@@ -59,6 +60,7 @@ static int report_stop(struct base_err *err)
 
 void lsmi_request_major(struct lsm_table *table, enum lsm_task_kind kind)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
     table->maintenance.major_kinds |= BIT(kind);
     table->maintenance.next_kinds |= BIT(kind);
     get_request_job(table)->requested++;
@@ -164,10 +166,11 @@ size_t lsm_get_compaction_history(struct lsm_store *store,
 
 /* Rewrites of single SSTables. */
 
-/* Abandons the running compactions whose kind is one of `kinds`, and returns their number. Under
- * table->lock. */
+/* Abandons the running compactions whose kind is one of `kinds`, and returns their number. */
 static size_t abandon_compactions(struct lsm_table *table, unsigned kinds)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     size_t count = 0;
     for (struct lsmi_compact *c = table->compactions; c < table->compactions + LSMI_COMPACTION_JOBS;
          c++) {
@@ -250,6 +253,7 @@ int lsmi_run_request(struct lsmi_table_job *job, struct lsmi_request *request,
 
 static void stop_rewrite(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
     struct lsmi_table_job *job = get_request_job(table);
     abandon_compactions(table, BIT(job->request->kind));
     job->request = NULL;
@@ -279,9 +283,11 @@ int lsm_upgrade_sstables(struct lsm_table *table, bool all, const struct lsm_wai
 
 /* Stopping. */
 
-/* Returns the number of tasks that were stopped. The caller holds table->lock. */
+/* Returns the number of tasks that were stopped. */
 static size_t stop_table_tasks(struct lsm_table *table, unsigned kinds)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsmi_maintenance *m = &table->maintenance;
     struct lsmi_table_job *job = get_request_job(table);
 
@@ -362,9 +368,11 @@ void lsmi_slow_down_writer(struct lsm_store *store, unsigned lag, size_t bytes, 
 /* The credit that idle time can build up. It lets the time that a step takes count as waiting. */
 #define CREDIT_MAX_S 0.1
 
-/* Pays off the debt for the time that has passed. The caller holds the throttle's lock. */
+/* Pays off the debt for the time that has passed. */
 static void update_debt(struct lsm_store *store)
 {
+    BASE_ASSERT_LOCKED(&store->throttle.lock);
+
     struct lsmi_throttle *t = &store->throttle;
     const uint64_t now_ns = lsmi_now_ns(store);
     const double rate = (double)t->rate_bytes_s;

@@ -4,6 +4,7 @@
  *
  * Beyond a budget, a background job pages the oldest ones out to unnamed temporary files
  * (base/pager.h). Their addresses stay valid, so their readers are not involved. */
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "base/pager.h"
 #include "lsm/memtable/memtable.h"
@@ -51,9 +52,11 @@ static void free_retired(void *ctx)
 }
 
 /* Returns the oldest resident memtable if they exceed the budget, and otherwise NULL. The newest is
- * not counted, because its own flush and short reads still pin it. Under store->retired_lock. */
+ * not counted, because its own flush and short reads still pin it. */
 static struct lsmi_retired *find_excess(struct lsm_store *store)
 {
+    BASE_ASSERT_LOCKED(&store->retired_lock);
+
     struct lsmi_retired *r;
     uint64_t size = 0;
 
@@ -132,6 +135,8 @@ static enum base_step run_page_out_job(struct base_job *job)
 
 void lsmi_memtable_retire(struct lsm_store *store, struct lsmi_memtable *mt, bool is_active)
 {
+    BASE_ASSERT_WRITE_LOCKED(&store->switch_lock);
+
     const uint64_t size = lsmi_memtable_size(mt);
     mt->size_total = NULL;
     atomic_fetch_sub(&store->memtable_bytes, size);

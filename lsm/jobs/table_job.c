@@ -2,6 +2,7 @@
  * however often it is requested, and handles work items until none is left. The driver throttles it
  * to the compaction rate, retries failures with exponential backoff, and lets callers wait for
  * it. */
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "lsm/store_private.h"
 
@@ -227,6 +228,8 @@ void lsmi_table_job_init(struct lsmi_table_job *job, struct lsm_table *table,
 
 bool lsmi_table_job_request(struct lsmi_table_job *job)
 {
+    BASE_ASSERT_LOCKED(&job->table->lock);
+
     job->again = job->posted;
     job->posted = true;
     if (!job->again)

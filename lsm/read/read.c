@@ -15,6 +15,7 @@
  *
  * Invariant: between calls, `merge` holds exactly the sources of this read. They are closed before
  * their storage is reused. */
+#include "base/assert_locked.h"
 #include "lsm/cache/row_source.h"
 #include "lsm/index/index.h"
 #include "lsm/read/read_private.h"
@@ -439,7 +440,7 @@ static const struct model_read *skip_dead_ranges(struct lsmi_read *s, struct lsm
 
 /* Pins the state of the table at the snapshot, which may be NULL, and finds the first fence in the
  * command's range. The description is pinned too if the read needs its name or its list of dropped
- * columns, whose cells the merge hides. The caller holds table->lock.
+ * columns, whose cells the merge hides.
  *
  * A table is suspended while its TRUNCATE cannot be recorded. Its rows are logically deleted, so no
  * version is pinned and it reads as empty. */
@@ -447,6 +448,8 @@ static int pin_table(struct lsmi_read *s, struct lsm_read_snapshot *snapshot,
                      struct lsm_table *table, const struct model_read *cmd, bool allow_salvaged,
                      struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsmi_table_state state = {table->version, LSMI_SEQ_PRESENT,
                                      atomic_load(&table->is_suspended)};
     if (snapshot)

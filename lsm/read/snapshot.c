@@ -13,6 +13,7 @@
  *     under table->lock, before that version is replaced. */
 #include "lsm/read/snapshot.h"
 
+#include "base/assert_locked.h"
 #include "lsm/read/read_private.h"
 #include "lsm/store_private.h"
 
@@ -53,9 +54,11 @@ struct lsmi_snapshots *lsmi_snapshots_new(struct lsm_store *store)
     return all;
 }
 
-/* Drops a reference and releases all->lock, which the caller holds. */
+/* Drops a reference and releases all->lock. */
 static void unlock_and_release(struct lsmi_snapshots *all)
 {
+    BASE_ASSERT_LOCKED(&all->lock);
+
     const bool is_last = --all->refs == 0;
     pthread_mutex_unlock(&all->lock);
     if (BASE_LIKELY(!is_last))
@@ -207,6 +210,8 @@ static void add_pin(struct lsm_read_snapshot *s, struct lsm_table *table)
 
 void lsmi_snapshots_pin_table(struct lsm_table *table)
 {
+    BASE_ASSERT_LOCKED(&table->lock);
+
     struct lsmi_snapshots *all = table->store->snapshots;
     struct lsm_read_snapshot *s;
 

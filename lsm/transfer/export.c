@@ -4,6 +4,7 @@
  *
  * Invariant: an export is immutable, and a piece depends only on the export and the cursor, so a
  * piece that was lost in transit can be built again. */
+#include "base/assert_locked.h"
 #include "lsm/sstable/hidden.h"
 #include "lsm/sstable/runs.h"
 #include "lsm/store_private.h"
@@ -119,9 +120,9 @@ int lsm_export_open(struct lsm_store *store, struct base_uuid table_id,
                         "too many open exports (limit %d); wait for one to finish", EXPORTS_MAX);
 }
 
-/* The caller holds transfers_lock. */
 static struct lsmi_export *find_export(struct lsm_store *store, uint64_t number)
 {
+    BASE_ASSERT_LOCKED(&store->transfers_lock);
     return base_hash_get_item(base_hash_find(&store->exports, number),
                               offsetof(struct lsmi_export, link));
 }

@@ -8,6 +8,7 @@
  * Crash safety: one manifest edit adds all the files. Before it they are unreferenced, and the next
  * open removes them. A failed edit may still be durable, so after one the files are kept unless a
  * later edit has superseded it. */
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "lsm/cdc/load.h"
 #include "lsm/commitlog/commitlog.h"
@@ -326,10 +327,12 @@ static struct lsmi_version *build_next_version(const struct lsmi_version *versio
 }
 
 /* Commits the imported SSTables and installs the new version. Sets *old to the previous version,
- * which the caller releases. The caller holds manifest_lock. */
+ * which the caller releases. */
 static int commit_locked(struct lsmi_import *import, struct lsmi_version **old,
                          struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&import->table->store->manifest_lock);
+
     struct lsm_table *table = import->table;
     struct lsm_store *store = table->store;
     struct base_buf edit = LSMI_EDIT_INIT;
@@ -626,10 +629,13 @@ int lsm_changes_order_load(struct lsm_load *load, int64_t now_us, const struct l
 }
 
 /* Checks that the tables accept writes, and builds the manifest edit and their next versions, so
- * that nothing can fail after the edit. The caller holds manifest_lock, the lock of the change
- * logs and write_gate. */
+ * that nothing can fail after the edit. */
 static int prepare_load_commit(struct lsm_load *load, struct base_buf *edit, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&load->store->manifest_lock);
+    BASE_ASSERT_LOCKED(&load->store->changes.io_lock);
+    BASE_ASSERT_WRITE_LOCKED(&load->store->write_gate);
+
     uint64_t change_bytes = 0;
     BASE_TRY(lsmi_log_check_usable(load->store->log, err));
 

@@ -4,6 +4,7 @@
  * writes. The log may therefore overlap with the snapshot to which it is applied. */
 #include "lsm/core/shipping.h"
 
+#include "base/assert_locked.h"
 #include "base/compress.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"
@@ -63,6 +64,8 @@ int lsm_shipping_mark(struct lsm_store *store, struct lsm_log_cursor *out, struc
 int lsmi_ship_truncation(struct lsm_store *store, struct base_uuid table_id,
                          const struct lsmi_memtable *kept, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&store->manifest_lock);
+
     struct lsm_log_cursor cursor;
     if (!lsmi_log_is_shipping(store->log))
         return BASE_OK;

@@ -6,6 +6,7 @@
  * crash. */
 #include "lsm/core/snapshot.h"
 
+#include "base/assert_locked.h"
 #include "base/fs.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/shipping.h"
@@ -33,9 +34,11 @@ struct lsm_snapshot {
 
 /* Taking a snapshot. */
 
-/* The caller holds write_gate and switch_lock exclusively. */
 static int pin_table(struct lsm_snapshot *s, struct lsm_table *table, struct base_err *err)
 {
+    BASE_ASSERT_WRITE_LOCKED(&table->store->write_gate);
+    BASE_ASSERT_WRITE_LOCKED(&table->store->switch_lock);
+
     struct pinned_table *p = &s->tables[s->count++];
     struct lsm_fence fence;
     atomic_fetch_add(&table->refs, 1);
@@ -295,6 +298,8 @@ bool lsm_resume_writes(struct lsm_store *store)
 
 void lsmi_wait_while_held(struct lsm_store *store)
 {
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
     enum { POLL_NS = 500000 };
     for (uint64_t until_ns; (until_ns = atomic_load(&store->held_until_ns)) != 0;) {
         if (lsmi_now_ns(store) >= until_ns) {

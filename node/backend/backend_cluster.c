@@ -19,6 +19,7 @@
 #include <stdatomic.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "model/schema/change.h"
 #include "net/net.h"
 #include "node/backend/backends.h"
@@ -76,10 +77,10 @@ static bool await_signal(sem_t *done, struct node_cluster *cluster,
 
 /* Returns true if this coordinator-only node has been rejected so often by its contact points that
  * further waiting is useless. Two rejections per contact point are allowed: a node that restarts
- * replaces its authentication token, so a first attempt may have used the old one. The caller holds
- * the cluster's mutex. */
+ * replaces its authentication token, so a first attempt may have used the old one. */
 static bool has_authentication_failed(const struct node *node)
 {
+    BASE_ASSERT_LOCKED(&node->cluster->mutex);
     return node->coordinator_only &&
            node->cluster->rejection_count >= 2 * node->location->endpoint_count;
 }

@@ -486,6 +486,8 @@ static int commit_load_in_order(struct node_session *session, struct lsm_load *l
                                 struct lsm_spill *spill, uint8_t order_flags, bool is_written,
                                 struct base_err *err)
 {
+    BASE_ASSERT(session->commit);
+
     struct node *node = session->node;
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     bool is_late;

@@ -5,6 +5,7 @@
  *
  * Writes to tables with views are serialized by node->views_mutex, so each reads the rows as the
  * previous one left them. */
+#include "base/assert_locked.h"
 #include "model/row/mutation.h"
 #include "model/schema/schema.h"
 #include "model/type/key.h"
@@ -172,10 +173,12 @@ static void wait_for_earlier_writes(struct node *node, const struct model_schema
     pthread_mutex_unlock(&node->views_mutex);
 }
 
-/* Builds the part of the view that is not recorded as built. The caller holds build_mutex. */
+/* Builds the part of the view that is not recorded as built. */
 static int build_remaining(struct node_session *session, const struct model_schema *schema,
                            const struct model_table *view, struct progress *p, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&session->node->build_mutex);
+
     struct model_view_scan scan = {0};
     int64_t after, upto;
     BASE_TRY(read_progress(session, p, err));

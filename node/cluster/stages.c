@@ -33,6 +33,7 @@
  *     so later writes may overtake it. That stage holds at most half of the memory for requests
  *     and one more write, and refuses the others with OVERLOADED unless they are
  *     owed. */
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/health/degraded.h"
 #include "lsm/cdc/changes.h"
@@ -487,10 +488,11 @@ static void writer_fini(struct nodei_writer *writer)
 static struct nodei_worker *summon_worker(struct nodei_stages *work, enum nodei_stage_id lane,
                                           uint64_t now_ns);
 
-/* Queues a write for the throttled stage, or returns false if that is full (invariant 8). The
- * caller holds the mutex. */
+/* Queues a write for the throttled stage, or returns false if that is full (invariant 8). */
 static bool throttle_write(struct nodei_stages *work, struct repl_store_op *op)
 {
+    BASE_ASSERT_LOCKED(&work->mutex);
+
     struct nodei_stage *stage = &work->stages[NODEI_STAGE_THROTTLED];
     if (!op->is_owed &&
         work->throttled_bytes > work->node->settings.native_transport_max_request_data / 2)
@@ -511,11 +513,13 @@ static bool throttle_write(struct nodei_stages *work, struct repl_store_op *op)
 }
 
 /* Queues results for the loop: the list `store` up to `end` (exclusive), and `meta` if it is not
- * NULL. The caller holds the mutex. It is released while the loop is woken, so that the loop can
- * take the results immediately. */
+ * NULL. The mutex is released while the loop is woken, so that the loop can take the results
+ * immediately. */
 static void queue_results(struct nodei_worker *worker, struct repl_store_op *store,
                           const struct repl_store_op *end, struct repl_meta_op *meta)
 {
+    BASE_ASSERT_LOCKED(&worker->work->mutex);
+
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
 
@@ -559,9 +563,11 @@ static void worker_free(struct nodei_worker *worker)
 
 static void *worker_main(void *ctx);
 
-/* Adds a thread to the stage, as the first of stage->workers. The caller holds the mutex. */
+/* Adds a thread to the stage, as the first of stage->workers. */
 static int worker_start(struct nodei_stages *work, enum nodei_stage_id lane, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&work->mutex);
+
     struct nodei_stage *stage = &work->stages[lane];
     struct nodei_worker *worker = calloc(1, sizeof *worker);
     if (!worker)
@@ -600,10 +606,11 @@ static unsigned *classify(struct nodei_long_reads *pool, const struct repl_store
     return &pool->class_weights[hash % BASE_COUNT(pool->class_weights)];
 }
 
-/* Returns the link to the first queued store operation that may start (invariant 7), or NULL. The
- * caller holds the mutex. */
+/* Returns the link to the first queued store operation that may start (invariant 7), or NULL. */
 static struct repl_store_op **find_runnable(struct nodei_stages *work, enum nodei_stage_id lane)
 {
+    BASE_ASSERT_LOCKED(&work->mutex);
+
     struct nodei_long_reads *pool = &work->long_reads;
     struct repl_store_op **link = &work->stages[lane].store_head;
     const unsigned max = work->stages[lane].threads_max;
@@ -618,11 +625,13 @@ static struct repl_store_op **find_runnable(struct nodei_stages *work, enum node
 }
 
 /* Chooses an idle thread or starts one for the stage's queue, unless one is waking up or the stage
- * is at its limit (invariant 6). The caller holds the mutex, and passes the result, which may be
- * NULL, to unlock_and_wake(). */
+ * is at its limit (invariant 6). The caller passes the result, which may be NULL, to
+ * unlock_and_wake(). */
 static struct nodei_worker *summon_worker(struct nodei_stages *work, enum nodei_stage_id lane,
                                           uint64_t now_ns)
 {
+    BASE_ASSERT_LOCKED(&work->mutex);
+
     struct nodei_stage *stage = &work->stages[lane];
     struct nodei_worker *worker = stage->idle;
     if (stage->is_waking || (!stage->meta_head && !find_runnable(work, lane)))
@@ -642,6 +651,7 @@ static struct nodei_worker *summon_worker(struct nodei_stages *work, enum nodei_
 /* Signals after unlocking, so that the thread does not wake only to block on the mutex. */
 static void unlock_and_wake(struct nodei_stages *work, struct nodei_worker *worker)
 {
+    BASE_ASSERT_LOCKED(&work->mutex);
     pthread_mutex_unlock(&work->mutex);
     if (worker)
         pthread_cond_signal(&worker->wake);
@@ -649,9 +659,11 @@ static void unlock_and_wake(struct nodei_stages *work, struct nodei_worker *work
 
 /* Takes operations from the store queue, beginning at `link`, and executes them. A pool's thread
  * takes one, so that the others do not wait for its disk read. A stage's only thread takes all, so
- * that it can group writes. The caller holds the mutex, which is released meanwhile. */
+ * that it can group writes. The mutex is released meanwhile. */
 static void serve_store_queue(struct nodei_worker *worker, struct repl_store_op **link)
 {
+    BASE_ASSERT_LOCKED(&worker->work->mutex);
+
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
     struct repl_store_op *op = *link;
@@ -679,10 +691,11 @@ static void serve_store_queue(struct nodei_worker *worker, struct repl_store_op 
     pool->running -= weight > 0, pool->weight -= weight, *class_weight -= weight;
 }
 
-/* Executes the first queued metadata operation. The caller holds the mutex, which is released
- * meanwhile. */
+/* Executes the first queued metadata operation. The mutex is released meanwhile. */
 static void serve_meta_queue(struct nodei_worker *worker)
 {
+    BASE_ASSERT_LOCKED(&worker->work->mutex);
+
     struct nodei_stages *work = worker->work;
     struct nodei_stage *stage = &work->stages[worker->lane];
     struct repl_meta_op *op = stage->meta_head;
@@ -957,10 +970,12 @@ void node_cluster_get_stage_stats(struct node *node, int lane, struct node_stage
 }
 
 /* Reports what the metadata stage has been doing for `busy_ns`, if that is more than the use of the
- * disk. Returns whether it is. The caller holds the mutex. */
+ * disk. Returns whether it is. */
 static bool report_metadata_wait(struct nodei_stages *work, uint64_t busy_ns,
                                  struct base_degraded *report)
 {
+    BASE_ASSERT_LOCKED(&work->mutex);
+
     const char *reason = work->node->ddl_wait;
     if (reason && work->running_meta && busy_ns > BEHIND_NS)
         repl_report_metadata_delay(work->running_meta, reason, report);

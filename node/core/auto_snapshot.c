@@ -1,5 +1,6 @@
 /* Decides which tables get a snapshot before a schema change removes their rows, and what happens
  * if that fails (backups.h). features/backup/local/snapshots.c writes the snapshots. */
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
@@ -47,6 +48,8 @@ static int save_tables(struct node *node, const struct model_schema *after, stru
 int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *after,
                               struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     const bool is_member = node->settings.is_cluster_member;
     /* A member repeats a change that it could not record, and has rejected writes meanwhile. */
     if (!node->settings.auto_snapshot || node->backups->saved_epoch == after->epoch)
@@ -80,6 +83,7 @@ int nodei_auto_snapshot_begin(struct node *node, const struct model_schema *afte
 void nodei_auto_snapshot_end(struct node *node, const struct model_schema *before,
                              const struct model_schema *after)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
     for (size_t i = 0; node->settings.auto_snapshot && i < before->table_count; i++)
         if (needs_snapshot(before->tables_by_id[i], after))
             set_write_error(node, before->tables_by_id[i], BASE_OK);

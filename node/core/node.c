@@ -1,4 +1,5 @@
 /* Accessors, health check and lock initialization of a node. */
+#include "base/assert_locked.h"
 #include "lsm/lsm.h"
 #include "node/client.h"
 #include "node/core/core.h"
@@ -90,6 +91,8 @@ int nodei_begin_generation(struct node *node, struct base_err *err)
 
 void nodei_cond_wait_for(pthread_cond_t *cond, pthread_mutex_t *mutex, long timeout_ns)
 {
+    BASE_ASSERT_LOCKED(mutex);
+
     struct timespec until;
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_nsec += timeout_ns;

@@ -19,6 +19,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/quote.h"
@@ -86,6 +87,8 @@ static void before_fork(void)
 
 static void after_fork_in_parent(void)
 {
+    BASE_ASSERT_LOCKED(&registry.mutex);
+
     nodei_file_cache_after_fork(false);
     net_unblock_forks();
     run_fork_handlers(NODE_FORK_PARENT);
@@ -94,6 +97,8 @@ static void after_fork_in_parent(void)
 
 static void after_fork_in_child(void)
 {
+    BASE_ASSERT_LOCKED(&registry.mutex);
+
     nodei_file_cache_after_fork(true);
     net_close_inherited();
     net_unblock_forks();
@@ -353,9 +358,11 @@ static bool has_identity(const struct node *node, const struct identity *id)
 }
 
 /* Returns the open or suspended node with this identity, or NULL if there is none. Waits while a
- * matching node is opening or closing. The caller holds the registry's mutex. */
+ * matching node is opening or closing. */
 static struct node *find_open_node(const struct identity *id)
 {
+    BASE_ASSERT_LOCKED(&registry.mutex);
+
     for (;;) {
         struct node *node = LIST_FIRST(&registry.nodes);
         while (node && !has_identity(node, id))
@@ -401,9 +408,11 @@ static int start_node(struct node *node, const struct node_config *config,
 }
 
 /* Resumes a suspended node with one reference, or closes it and returns false if a new node would
- * differ. The caller holds the registry's mutex, which this releases. */
+ * differ. It releases the registry's mutex. */
 static bool resume_or_close(struct node *node, uint64_t config_digest)
 {
+    BASE_ASSERT_LOCKED(&registry.mutex);
+
     node->state = NODEI_OPENING;
     pthread_mutex_unlock(&registry.mutex);
     if (node->config_digest == config_digest && node->lifecycle->resume(node)) {

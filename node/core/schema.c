@@ -44,6 +44,7 @@
  * catalog. */
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/compress.h"
 #include "base/log.h"
 #include "cql/auth/permission.h"
@@ -92,10 +93,11 @@ uint64_t node_schema_epoch(struct node *node)
     return atomic_load_explicit(&node->shared_state->schema_epoch, memory_order_acquire);
 }
 
-/* Makes `schema` the current snapshot and returns the previous one, which the caller releases. The
- * caller holds schema_mutex. */
+/* Makes `schema` the current snapshot and returns the previous one, which the caller releases. */
 static struct model_schema *swap_schema(struct node *node, struct model_schema *schema)
 {
+    BASE_ASSERT_LOCKED(&node->schema_mutex);
+
     struct model_schema *before = node->schema;
     node->schema = schema;
     atomic_store(&node->view_count, schema->view_count); /* set first: visible with the new epoch */
@@ -426,9 +428,11 @@ static int recover_truncations(struct node *node, struct base_err *err)
                                          (unsigned long long)epoch);
 }
 
-/* Repeats a deferred truncation, if there is one. The caller holds ddl_mutex. */
+/* Repeats a deferred truncation, if there is one. */
 static int finish_truncation(struct node *node, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     if (!atomic_load(&node->has_unfinished_truncation))
         return BASE_OK;
     int rc = recover_truncations(node, err);
@@ -458,10 +462,11 @@ static void cancel_truncation(struct base_job *job)
     BASE_CONTAINER(job, struct node, truncation_job)->is_truncation_posted = false;
 }
 
-/* Starts retrying the last change's truncation. The caller holds ddl_mutex, or is opening the node.
- */
+/* Starts retrying the last change's truncation. */
 static void defer_truncation(struct node *node, const struct base_err *cause)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     base_logf(node->log, BASE_LOG_WARN,
               "a TRUNCATE cannot be completed and is retried every second; until then its tables "
               "are empty and reject writes, and the schema cannot change (%s)",
@@ -492,14 +497,18 @@ int nodei_schema_recover(struct node *node, struct base_err *err)
         nodei_progress_advance(node, node->schema->epoch, 0);
     if (rc != BASE_E_NOSPACE)
         return rc;
+    pthread_mutex_lock(&node->ddl_mutex);
     defer_truncation(node, err);
+    pthread_mutex_unlock(&node->ddl_mutex);
     base_err_clear(err);
     return BASE_OK;
 }
 
-/* Completes the deferred work that must precede the next change. The caller holds ddl_mutex. */
+/* Completes the deferred work that must precede the next change. */
 static int finish_deferred_work(struct node *node, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     int rc = finish_truncation(node, err);
     if (rc == BASE_OK && node->has_stale_rows) {
         rc = discard_stale_rows(node, err);
@@ -648,6 +657,8 @@ static int record_and_apply(struct node *node, const struct model_change *change
                             const struct model_schema *before, struct model_schema *after,
                             struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     node_forbid_suspension(node);
 
     const bool replaces = change->kind == MODEL_CHANGE_TABLES_REPLACE;
@@ -721,6 +732,8 @@ int nodei_schema_apply_change(struct node *node, const struct model_change *chan
                               struct base_slice entry, struct base_slice ring,
                               struct model_schema *after, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     /* Reading node->schema needs no schema_mutex here, because only the holder of ddl_mutex
      * replaces it. */
     struct model_schema *before = model_schema_acquire(node->schema);
@@ -768,10 +781,12 @@ static int apply_metadata_to_store(struct node *node, const struct model_schema 
 }
 
 /* Installs a metadata snapshot: replaces the catalog's log with `after` and `ring`, updates the
- * store's tables and publishes `after`. The caller holds ddl_mutex. */
+ * store's tables and publishes `after`. */
 static int install_metadata_snapshot(struct node *node, struct model_schema *after,
                                      struct base_slice ring, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     struct model_schema *before = model_schema_acquire(node->schema);
     struct base_buf truncated;
     base_buf_init(&truncated, NODE_CHANGE_SIZE_MAX);

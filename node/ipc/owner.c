@@ -23,6 +23,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "base/scoped.h"
 #include "config.h"
@@ -385,10 +386,12 @@ static int check_client_limits(const struct nodei_ipc_server *sharing, pid_t pid
 
 /* Accepts a connection and adds it to the list. Returns NULL on failure or for an unauthorized
  * user. If a connection limit is reached, it still returns the connection, and sets *refusal_rc to
- * LIMIT so that the caller can send the refusal. The caller holds the mutex. */
+ * LIMIT so that the caller can send the refusal. */
 static struct client_conn *accept_client(struct nodei_ipc_server *sharing, int *refusal_rc,
                                          struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&sharing->mutex);
+
     struct ucred peer_cred = {.pid = 0};
     socklen_t len = sizeof peer_cred;
     int socket = net_accept(sharing->listener, NULL, NULL, 0);
@@ -680,6 +683,8 @@ bool nodei_ipc_suspend(struct node *node)
 
 bool nodei_ipc_resume(struct node *node)
 {
+    BASE_ASSERT(node->lock_fd >= 0);
+
     struct nodei_ipc_server *sharing = node->sharing;
     char path[NODE_PATH_LEN_MAX];
     struct stat st;

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/fs.h"
 #include "lsm/catalog/lmdb_file.h"
 #include "lsm/fence.h"
@@ -84,10 +85,11 @@ static void unload(struct nodei_secondary *s)
         close_instance(node);
 }
 
-/* Implements nodei_secondary_end_txn() for the outdated instances. The caller holds the lock
- * exclusively. */
+/* Implements nodei_secondary_end_txn() for the outdated instances. */
 static void end_outdated_txn(struct nodei_secondary *s, uint64_t id)
 {
+    BASE_ASSERT_WRITE_LOCKED(&s->lock);
+
     for (size_t i = s->outdated_count; i-- > 0;) {
         if (id && nodei_store_txn_discard(s->outdated[i], id))
             continue;
@@ -121,7 +123,9 @@ void nodei_secondary_unload(struct nodei_secondary *s)
 void nodei_secondary_free(struct nodei_secondary *s)
 {
     unload(s);
+    pthread_rwlock_wrlock(&s->lock);
     end_outdated_txn(s, 0);
+    pthread_rwlock_unlock(&s->lock);
     free(s->outdated);
     pthread_rwlock_destroy(&s->lock);
     free(s);
@@ -320,9 +324,11 @@ static int load(struct nodei_secondary *s, const struct node *reader, struct bas
     return BASE_OK;
 }
 
-/* Brings the instance up to date. The caller holds the lock exclusively. */
+/* Brings the instance up to date. */
 static int refresh(struct nodei_secondary *s, const struct node *reader, struct base_err *err)
 {
+    BASE_ASSERT_WRITE_LOCKED(&s->lock);
+
     BASE_TRY(check_not_replaced(s, err));
     if (s->node && (s->is_idle || lsm_catch_up(s->node->store, err) == BASE_OK) &&
         !has_catalog_changed(s))
@@ -352,10 +358,12 @@ uint64_t nodei_secondary_get_epoch(struct nodei_secondary *s)
 }
 
 /* Returns the instance that has the snapshot which a request is to read, or NULL. That is also the
- * result if the request demands a newer snapshot. The caller holds the lock. */
+ * result if the request demands a newer snapshot. */
 static struct node *find_snapshot(const struct nodei_secondary *s,
                                   const struct nodei_txn_state *state)
 {
+    BASE_ASSERT_READ_LOCKED(&s->lock);
+
     if (!state->commit_number ||
         (state->flags & (NODEI_TXN_ADVANCES | NODEI_TXN_MAY_STAY)) == NODEI_TXN_ADVANCES)
         return NULL;

@@ -25,6 +25,7 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "base/assert_locked.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "node/os/latch.h"
@@ -76,10 +77,12 @@ static uint64_t add_saturating(uint64_t a, uint64_t b)
     return a > UINT64_MAX - b ? UINT64_MAX : a + b;
 }
 
-/* Queues (under the lane's mutex). */
+/* Queues. */
 
 static void push_ready(struct lane *lane, struct base_job *job)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     job->next = NULL;
     *lane->ready_end = job;
     lane->ready_end = &job->next;
@@ -88,6 +91,8 @@ static void push_ready(struct lane *lane, struct base_job *job)
 
 static struct base_job *pop_ready(struct lane *lane)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     struct base_job *job = lane->ready_head;
     if (job) {
         lane->ready_head = job->next;
@@ -103,6 +108,8 @@ static struct base_job *pop_ready(struct lane *lane)
 /* Adds the job to the ready queue, or to the delayed jobs if it has a delay. */
 static void schedule_job(struct lane *lane, struct base_job *job)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     if (job->delay_ns == 0) {
         push_ready(lane, job);
         return;
@@ -117,6 +124,8 @@ static void schedule_job(struct lane *lane, struct base_job *job)
 
 static void promote_due_jobs(struct lane *lane, uint64_t now_ns)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     while (lane->delayed && lane->delayed->due_ns <= now_ns) {
         struct base_job *job = lane->delayed;
         lane->delayed = job->next;
@@ -137,6 +146,8 @@ static void signal_job_done(struct executor *executor)
 /* Sleeps until a job is posted or the earliest delayed job is due. */
 static void lane_sleep(struct lane *lane)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     if (lane->delayed) {
         struct timespec until = timespec_at(lane->delayed->due_ns);
         pthread_cond_timedwait(&lane->work, &lane->mutex, &until);
@@ -148,9 +159,11 @@ static void lane_sleep(struct lane *lane)
 
 static void *lane_main(void *arg);
 
-/* Adds a thread to the lane. The caller holds the lane's mutex. */
+/* Adds a thread to the lane. */
 static int lane_add_thread(struct lane *lane, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     static const char *const names[BASE_LANE_COUNT] = {"ringlet-sync",    "ringlet-flush",
                                                        "ringlet-compact", "ringlet-auth",
                                                        "ringlet-fetch",   "ringlet-catchup"};
@@ -162,19 +175,23 @@ static int lane_add_thread(struct lane *lane, struct base_err *err)
 }
 
 /* Tries to add a thread if the lane has none, or if a ready job would have to wait for one and the
- * limit allows. The caller holds the lane's mutex. */
+ * limit allows. */
 static void lane_grow(struct lane *lane)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     const struct node_lane_stats *s = &lane->stats;
     bool has_enough = s->threads > 0 && lane->ready_count + s->active <= s->threads;
     if (!has_enough && s->threads < s->threads_max && !lane->stopping)
         lane_add_thread(lane, NULL);
 }
 
-/* Runs one step of the next ready job, or returns false if there is none. The caller holds the
- * lane's mutex, which is released during the step. */
+/* Runs one step of the next ready job, or returns false if there is none. The lane's mutex is
+ * released during the step. */
 static bool run_next_step(struct lane *lane)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     if (lane->delayed)
         promote_due_jobs(lane, base_clock_mono(node_real_clock()).ns);
     struct base_job *job = pop_ready(lane);
@@ -262,9 +279,11 @@ void node_executor_set_threads_max(struct base_executor *e, enum base_lane lane,
 
 /* Executor operations. */
 
-/* Queues a new job and finds a thread for it. The caller holds the lane's mutex. */
+/* Queues a new job and finds a thread for it. */
 static void enqueue_job(struct lane *lane, struct base_job *job)
 {
+    BASE_ASSERT_LOCKED(&lane->mutex);
+
     schedule_job(lane, job);
     lane->stats.pending++;
     pthread_cond_signal(&lane->work);

@@ -17,6 +17,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/err.h"
 #include "node/os/os.h"
@@ -65,10 +66,11 @@ static struct bucket *get_bucket(const char *path)
 
 /* Eviction. */
 
-/* Closes idle descriptors until `count` are left, and returns whether it has closed any. The caller
- * holds the mutex. */
+/* Closes idle descriptors until `count` are left, and returns whether it has closed any. */
 static bool evict_down_to(size_t count)
 {
+    BASE_ASSERT_LOCKED(&cache.mutex);
+
     const size_t before = cache.count;
     for (size_t steps = 2 * before; steps > 0 && cache.count > count; steps--) {
         struct nodei_cached_file *file = TAILQ_FIRST(&cache.queue);
@@ -290,6 +292,8 @@ void nodei_file_cache_before_fork(void)
 
 void nodei_file_cache_after_fork(bool is_child)
 {
+    BASE_ASSERT_LOCKED(&cache.mutex);
+
     if (is_child) {
         /* The threads that were using descriptors do not exist in the child. */
         for (struct nodei_cached_file *file = TAILQ_FIRST(&cache.queue); file;

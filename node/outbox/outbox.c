@@ -1,6 +1,7 @@
 /* The rows of an outbox, and the recording of commits in it (outbox.h). */
 #include "node/outbox/outbox.h"
 
+#include "base/assert_locked.h"
 #include "lsm/lsm.h"
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
@@ -317,6 +318,8 @@ bool node_txn_writes_table(const struct node_session *session, struct base_uuid 
 int nodei_outbox_record_group(struct node_session *session, struct model_write *spec,
                               struct base_buf *storage, struct base_err *err)
 {
+    BASE_ASSERT(session->commit);
+
     const struct base_slice group = spec->mutations;
     struct model_schema *schema = node_schema(session->node);
     int rc = BASE_OK;
@@ -345,6 +348,8 @@ int nodei_outbox_record_group(struct node_session *session, struct model_write *
 int nodei_outbox_record_load(struct node_session *session, struct lsm_load *load,
                              struct lsm_spill *spill, struct base_err *err)
 {
+    BASE_ASSERT(session->commit);
+
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     struct model_schema *schema = node_schema(session->node);
     struct base_buf mutations;
@@ -412,6 +417,8 @@ static int check_settled(struct node *node, const struct model_table *table,
 int nodei_outbox_check_change(struct node *node, const struct model_schema *after,
                               struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     const struct model_schema *before = node->schema;
     for (size_t i = 0; i < before->table_count; i++) {
         const struct model_table *table = before->tables_by_id[i];

@@ -200,6 +200,8 @@ static int stamp_partition(const struct commit *c, struct model_transaction_part
 int nodei_stamp_commit(struct node_session *session, const struct model_transaction *t,
                        struct base_buf *out, size_t *count, struct base_err *err)
 {
+    BASE_ASSERT(session->commit);
+
     const struct model_write spec = {.mutations = t->mutations,
                                      .mutation_count = t->mutation_count};
     struct commit c = {.session = session,

@@ -16,6 +16,7 @@
 
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
 #include "features/admin/admin.h"
@@ -141,9 +142,11 @@ static void respond_to_command(struct net_task *task)
     free_command(command);
 }
 
-/* Dequeues the first command that may run now, or returns NULL. The caller holds the lock. */
+/* Dequeues the first command that may run now, or returns NULL. */
 static struct command *dequeue_command(struct serveri_api *api)
 {
+    BASE_ASSERT_LOCKED(&api->lock);
+
     struct command **at = &api->queue, *command;
     while (*at && (api->running[(*at)->call.is_backup] == WORKERS_MAX ||
                    ((*at)->is_long && api->long_running == WORKERS_MAX - 1)))

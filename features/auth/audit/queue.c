@@ -13,6 +13,7 @@
 #include <stdatomic.h>
 #include <time.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/err.h"
@@ -76,10 +77,11 @@ static uint64_t get_real_ms(void)
     return base_clock_mono(node_real_clock()).ns / 1000000 + 1;
 }
 
-/* Queueing. The static functions from here on require the mutex. */
+/* Queueing. */
 
 static struct authi_audit_gap *open_gap(struct auth_audit *audit)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
     if (!audit->gap.since_us)
         audit->gap.since_us = base_clock_wall(audit->clock).us;
     return &audit->gap;
@@ -89,6 +91,8 @@ static struct authi_audit_gap *open_gap(struct auth_audit *audit)
  * memory. */
 static bool push(struct auth_audit *audit, const struct authi_audit_record *record)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
+
     struct base_buf *line = &audit->line;
     base_buf_reset(line);
     if (authi_audit_record_format(record, base_clock_wall(audit->clock).us, audit->node, line) !=
@@ -118,6 +122,8 @@ static bool push(struct auth_audit *audit, const struct authi_audit_record *reco
 
 static void push_or_drop(struct auth_audit *audit, const struct authi_audit_record *record)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
+
     const struct auth_audit_client *client = record->client;
     const bool is_anonymous = client && !client->role && !client->has_secret;
     const bool may_use_reserve = !is_anonymous && !record->is_expendable &&
@@ -143,6 +149,8 @@ static struct authi_audit_record make_own_record(const char *type)
 
 static void push_gap(struct auth_audit *audit)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
+
     struct authi_audit_record record = make_own_record("AUDIT_GAP");
     record.category = NODE_AUDIT_ERROR;
     record.gap = &audit->gap;
@@ -154,6 +162,7 @@ static void push_gap(struct auth_audit *audit)
 
 static void begin_io(struct auth_audit *audit)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
     audit->io_began_ms = get_real_ms();
     pthread_mutex_unlock(&audit->mutex);
 }
@@ -187,6 +196,8 @@ static struct authi_audit_rotation get_rotation(const struct auth_audit *audit,
 /* After a failure, the record of the gap gives the writer something to retry. */
 static void sync_files(struct auth_audit *audit)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
+
     struct base_err err = {0};
     begin_io(audit);
     const int rc = authi_audit_files_sync(&audit->files, &err);
@@ -211,6 +222,8 @@ static uint64_t count_lines(struct base_slice lines)
 /* Writes lines from the first chunk, or sets audit->failure. */
 static void write_lines(struct auth_audit *audit)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
+
     struct chunk *chunk = audit->head;
     struct base_slice lines = base_slice(chunk->data + chunk->written, chunk->len - chunk->written);
     const struct authi_audit_rotation rotation = get_rotation(audit, &audit->options);
@@ -245,6 +258,7 @@ static void write_lines(struct auth_audit *audit)
 
 static void wait_until(struct auth_audit *audit, uint64_t ms)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
     const struct timespec until = {(time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
     if (!audit->is_closing)
         pthread_cond_timedwait(&audit->wakeup, &audit->mutex, &until);
@@ -319,10 +333,12 @@ bool authi_audit_wants(struct auth_audit *audit, const struct authi_audit_record
     return passes;
 }
 
-/* Returns true if an equal summary has been seen in this minute, and otherwise remembers this one.
- * The caller holds the mutex. */
+/* Returns true if an equal summary has been seen in this minute, and otherwise remembers this
+ * one. */
 static bool is_repeated(struct auth_audit *audit, const struct authi_audit_record *record)
 {
+    BASE_ASSERT_LOCKED(&audit->mutex);
+
     const struct auth_audit_client *client = record->client;
     const struct base_slice parts[] = {base_slice_str(record->type), record->keyspace,
                                        base_slice_str(client->role ? client->role : ""),

@@ -10,6 +10,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/fs.h"
 #include "base/health/degraded.h"
 #include "base/json.h"
@@ -81,6 +82,8 @@ static int report_missing(const char *id, struct base_err *err)
 
 static struct backup_checkpoint **find_pending(struct node *node, const char *id)
 {
+    BASE_ASSERT_LOCKED(&node->backups->mutex);
+
     struct backup_checkpoint **at = &node->backups->pending;
     while (*at && strcmp((*at)->id, id) != 0)
         at = &(*at)->next;
@@ -285,10 +288,13 @@ static int pin_gains(struct node *node, struct base_buf *gains, struct base_err 
     return lsm_shipping_start(node->store, err);
 }
 
-/* Pins the catalog and the store. The caller also holds ddl_mutex, so that they agree. */
+/* Pins the catalog and the store. ddl_mutex makes them agree. */
 static int pin_state(struct node *node, struct backup_checkpoint *c, bool holds_writes,
                      struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+    BASE_ASSERT_LOCKED(&node->backups->mutex);
+
     BASE_TRY(cat_schema_load(node->catalog, &c->schema, err));
     BASE_TRY(node_ring_load(node, &c->ring, err));
     BASE_TRY(c->kind == BACKUP_CHECKPOINT_FILES ? cat_export(node->catalog, &c->catalog, err)

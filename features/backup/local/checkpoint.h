@@ -3,8 +3,8 @@
  * data at one instant, and is removed unless its lease is renewed.
  *
  * The caller chooses the ID, of up to BACKUPI_CHECKPOINT_ID_LEN_MAX letters, digits and hyphens.
- * The functions are thread-safe. The node must own its directory, and the caller holds
- * owner_lock. */
+ * The functions are thread-safe. The node must own its directory until the call returns. A cluster
+ * member does so while it serves requests, and in any other node the caller holds owner_lock. */
 #ifndef FEATURES_BACKUP_LOCAL_CHECKPOINT_H
 #define FEATURES_BACKUP_LOCAL_CHECKPOINT_H
 

@@ -13,6 +13,7 @@
 
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/container/listing.h"
 #include "base/fs.h"
 #include "base/hex.h"
@@ -292,9 +293,11 @@ static int scan_snapshots(const struct node *node, struct node_snapshot_list *ou
     return rc;
 }
 
-/* Replaces the list in memory with what is on disk. The caller holds snapshots_mutex. */
+/* Replaces the list in memory with what is on disk. */
 static int reload_list(struct node *node, uint64_t *true_size_bytes, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->backups->snapshots_mutex);
+
     struct node_backups *b = node->backups;
     struct node_snapshot_list list;
     const int rc = scan_snapshots(node, &list, true_size_bytes, err);
@@ -375,9 +378,11 @@ static int publish_snapshot(struct scan *scan, const char *dir, const char *name
     return rc;
 }
 
-/* Empties and removes READY_DIR, if it exists. The caller holds snapshots_mutex. */
+/* Empties and removes READY_DIR, if it exists. */
 static int publish_ready_snapshots(struct node *node, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->backups->snapshots_mutex);
+
     BASE_SCOPED(char, path, NODE_PATH_LEN_MAX, err);
     struct scan scan = {.node = node, .err = err};
     const int rc = visit_directory(&scan, node->dir, READY_DIR, publish_snapshot);
@@ -455,11 +460,13 @@ static struct backupi_snapshot_origin make_origin(struct node *node, uint64_t tt
                                                 ttl_ns ? now_ms + (int64_t)(ttl_ns / 1000000) : 0};
 }
 
-/* Fixes the rows and the owned ranges of the snapshots. The caller holds ddl_mutex, so that they
- * agree with the schema, and calls unpin_tables() afterwards in any case. */
+/* Fixes the rows and the owned ranges of the snapshots. ddl_mutex makes them agree with the schema.
+ * The caller calls unpin_tables() afterwards in any case. */
 static int pin_tables(struct backupi_snapshot_origin *origin, const struct new_snapshot *snapshots,
                       size_t count, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&origin->node->ddl_mutex);
+
     struct node *node = origin->node;
     struct base_uuid *ids = calloc(count + 1, sizeof *ids);
     if (!ids)
@@ -538,6 +545,8 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
                                   size_t count, const struct model_schema *after,
                                   struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->ddl_mutex);
+
     BASE_SCOPED(char, path, NODE_PATH_LEN_MAX, err);
     struct base_err warning = {0};
     struct backupi_snapshot_origin origin = make_origin(node, node->settings.auto_snapshot_ttl_ns);

@@ -1,7 +1,7 @@
 /* Snapshots of tables in the data directory, and their import (docs/formats/data_directory.md).
  *
- * The functions are thread-safe and block on the disk. The caller holds owner_lock, and except for
- * backup_snapshots_list() the node must own its directory. */
+ * The functions are thread-safe and block on the disk. Except for backup_snapshots_list(), the node
+ * must own its directory until the call returns. admin_run() ensures that with owner_lock. */
 #ifndef FEATURES_BACKUP_LOCAL_SNAPSHOTS_H
 #define FEATURES_BACKUP_LOCAL_SNAPSHOTS_H
 

@@ -14,6 +14,7 @@
 #include <time.h>
 #include <xxhash.h>
 
+#include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/clock.h"
 #include "base/container/compare.h"
@@ -336,9 +337,11 @@ static int check_coverage(const struct backup_set *backup, const struct backup_c
 }
 
 /* Drops a node, and returns whether the backup can do without it. Otherwise it adds the reason to
- * `cause`. The caller holds the mutex. */
+ * `cause`. */
 static bool drop_node(struct copier *c, size_t index, struct base_err *cause)
 {
+    BASE_ASSERT_LOCKED(&c->mutex);
+
     struct base_err coverage = {0};
     BASE_ASSERT(!c->nodes[index].is_dropped && !c->has_failed);
     if (c->remaining.node_count == 1)

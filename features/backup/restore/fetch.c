@@ -11,6 +11,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "base/assert_locked.h"
 #include "base/container/compare.h"
 #include "features/backup/restore/restore_private.h"
 #include "lsm/inspect/inspect.h"
@@ -210,10 +211,12 @@ static int run_job(struct fetcher *f, const struct job *job, struct base_err *er
 }
 
 /* Gives up the replicas that need the file of a job, which has failed with `rc` and `err`. Returns
- * `rc` unless the other replicas suffice. The caller holds the mutex. */
-static int give_up_replicas(struct backup_restore *r, const struct job *job, int rc,
-                            struct base_err *err)
+ * `rc` unless the other replicas suffice. */
+static int give_up_replicas(struct fetcher *f, const struct job *job, int rc, struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&f->mutex);
+
+    struct backup_restore *r = f->restore;
     const struct backup_restore_input *in = &r->input;
     struct base_err lack = {0};
     r->nodes[job->node].is_lost |= !job->table;
@@ -251,7 +254,7 @@ static void *run_worker(void *fetcher)
         if ((rc == BASE_E_CORRUPT || rc == BASE_E_IO) && f->restore->input.backup->node_count > 1 &&
             (f->is_dry_run || f->restore->input.warn)) {
             pthread_mutex_lock(&f->mutex);
-            rc = give_up_replicas(f->restore, &f->jobs[i], rc, &err);
+            rc = give_up_replicas(f, &f->jobs[i], rc, &err);
             pthread_mutex_unlock(&f->mutex);
         }
 

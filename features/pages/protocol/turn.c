@@ -4,6 +4,7 @@
  *    latest commit. The times in this file therefore affect only progress.
  * 2. An abandoned ticket is never used again. The task can thus withdraw it at any later time, and
  *    a commit with an unknown outcome cannot take effect during the connection's next turn. */
+#include "base/assert_locked.h"
 #include "base/scoped.h"
 #include "features/pages/protocol/protocol_private.h"
 
@@ -62,9 +63,9 @@ static uint64_t get_linger_ns(const struct pagesi_turn *turn)
     return pagesi_min(LINGER_MIN_NS + turn->typical_ns, LINGER_MAX_NS);
 }
 
-/* The caller holds the mutex. */
 static void abandon(struct pagesi_turn *turn)
 {
+    BASE_ASSERT_LOCKED(&turn->mutex);
     turn->serial += turn->phase != PAGESI_NO_TICKET;
     turn->phase = PAGESI_NO_TICKET;
 }

@@ -1,5 +1,6 @@
 /* The steps of a commit to a standalone store (conflict.h). A commit locks its reads as well as its
  * writes until it is visible, so the order in which commits become visible is a serial order. */
+#include "base/assert_locked.h"
 #include "model/row/mutation.h"
 #include "model/schema/outbox.h"
 #include "node/client.h"
@@ -109,9 +110,11 @@ int nodei_commit_announce(struct node *node, struct node_session *session,
                     : base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
 }
 
-/* Records that an announced commit is visible or has failed. The caller holds the mutex. */
+/* Records that an announced commit is visible or has failed. */
 static void settle(struct nodei_conflicts *conflicts, struct nodei_lock *lock)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     uint64_t number = atomic_load_explicit(&conflicts->announced_number, memory_order_relaxed);
     lock->number = 0;
 

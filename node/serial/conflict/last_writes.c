@@ -11,6 +11,7 @@
  *     from the clock, and `floor` makes everything count as changed. */
 #include <sys/mman.h>
 
+#include "base/assert_locked.h"
 #include "node/os/os.h"
 #include "node/serial/conflict/conflict_private.h"
 
@@ -50,6 +51,8 @@ static uint64_t get_number(const struct slot *slots, unsigned bits, uint64_t key
 
 uint64_t nodei_last_writes_add(struct nodei_conflicts *conflicts, const struct nodei_id_set *writes)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     struct nodei_last_writes *last = conflicts->last_writes;
     const uint64_t number = ++last->last_number;
 
@@ -83,6 +86,8 @@ bool nodei_may_have_changed(const struct nodei_conflicts *conflicts, struct node
 
 bool nodei_last_writes_open(struct node *node, struct nodei_conflicts *conflicts)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     void *at = NULL;
     conflicts->is_mapped = !node->temporary && !node->is_secondary &&
                            nodei_map_file(node->dir, FILE_NAME, sizeof(struct nodei_last_writes),
@@ -126,6 +131,8 @@ void nodei_conflicts_copy_last_writes(struct node *node)
 
 void nodei_last_writes_close(struct node *node, struct nodei_conflicts *conflicts)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     node->generation_copy = NULL;
     if (conflicts->is_mapped)
         munmap(conflicts->last_writes, sizeof *conflicts->last_writes);

@@ -11,6 +11,7 @@
  *  3. A transaction without the gate releases its locks rather than wait for one that is waiting
  *     itself. Every cycle has such a transaction, so there is no deadlock. It then relies on
  *     validation alone. */
+#include "base/assert_locked.h"
 #include "model/row/mutation.h"
 #include "node/serial/conflict/conflict_private.h"
 
@@ -92,6 +93,8 @@ static void try_grant(const struct nodei_conflicts *conflicts, struct nodei_lock
 
 void nodei_lock_remove(struct nodei_conflicts *conflicts, struct nodei_lock *lock)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     TAILQ_REMOVE(&conflicts->queue, lock, in_queue);
 
     struct nodei_lock *waiter;
@@ -106,6 +109,8 @@ void nodei_lock_remove(struct nodei_conflicts *conflicts, struct nodei_lock *loc
 
 void nodei_release_held_locks(struct nodei_conflicts *conflicts, struct nodei_store_txn *txn)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     if (!txn->held.ids.count)
         return;
 
@@ -143,10 +148,12 @@ static int check_wait(struct node *node, struct node_session *session, bool is_s
                         session ? ", or in SQL raise PRAGMA busy_timeout" : "");
 }
 
-/* Waits until a queued request is granted. The caller holds the mutex. */
+/* Waits until a queued request is granted. */
 static int wait_for_grant(struct node *node, struct node_session *session, struct nodei_lock *lock,
                           struct base_err *err)
 {
+    BASE_ASSERT_LOCKED(&node->conflicts->mutex);
+
     struct nodei_conflicts *conflicts = node->conflicts;
     pthread_cond_t on_grant = PTHREAD_COND_INITIALIZER;
     uint64_t deadline_ns = 0;

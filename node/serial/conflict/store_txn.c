@@ -5,6 +5,7 @@
  * numbers of the last writes then decide alone whether its reads still hold. */
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "lsm/read/snapshot.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
@@ -70,9 +71,11 @@ static struct nodei_snapshot get_snapshot(struct nodei_store_txn *txn, uint64_t 
     return snapshot;
 }
 
-/* Ends a transaction, and frees its record unless a session uses it. The caller holds the mutex. */
+/* Ends a transaction, and frees its record unless a session uses it. */
 static void discard_txn(struct nodei_conflicts *conflicts, struct nodei_store_txn *txn)
 {
+    BASE_ASSERT_LOCKED(&conflicts->mutex);
+
     nodei_release_held_locks(conflicts, txn);
     replace_snapshot(txn, 0, (struct nodei_snapshot){0});
     if (txn->refs)
