@@ -5,6 +5,7 @@
  * excludes memtable switches). In batch mode it is synced before it is applied, so a reader never
  * sees a write that a power loss could undo. In periodic mode it is visible at once, and
  * LSM_DURABLE_SYNCED syncs it after the gate is released. */
+#include "base/assert_locked.h"
 #include "base/log.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/core/record.h"
@@ -202,10 +203,12 @@ static bool fills_memtables(struct lsm_table *table)
     return table->store->memtable_bytes >= limit && sum_memtable_bytes(table) > limit / 4;
 }
 
-/* Returns whether the memtables of this table and of all smaller ones together exceed the reserve.
- * The caller holds switch_lock. */
+/* Returns whether the memtables of this table and of all smaller ones together exceed the
+ * reserve. */
 static bool exceeds_reserve(struct lsm_table *table)
 {
+    BASE_ASSERT_READ_LOCKED(&table->store->switch_lock);
+
     const uint64_t own = sum_memtable_bytes(table);
     uint64_t total = 0;
     BASE_HASH_FOREACH (struct lsm_table, other, &table->store->tables, in_store) {
@@ -348,10 +351,12 @@ static void sort_index(struct group_index *index, size_t count)
 }
 
 /* Checks that every mutation decodes, that its table is open and was not truncated after `epoch`,
- * and that there are `count` of them. Fills the index. The caller holds write_gate. */
+ * and that there are `count` of them. Fills the index. */
 static int validate_group(struct lsm_store *store, uint64_t epoch, struct base_slice group,
                           size_t count, struct group_index *index, struct base_err *err)
 {
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
     struct base_reader in = base_reader(group);
     size_t n = 0;
     struct lsm_table *table = NULL;
@@ -487,6 +492,9 @@ static int reapply_group(struct lsm_store *store, struct base_slice group, uint6
 
 int lsmi_apply_deferred_groups(struct lsm_store *store, struct base_err *err)
 {
+    BASE_ASSERT(base_rwlock_is_locked(&store->write_gate) ||
+                base_rwlock_is_locked(&store->switch_lock));
+
     int rc = BASE_OK;
     if (BASE_LIKELY(!atomic_load(&store->has_unapplied)))
         return rc;
@@ -606,32 +614,18 @@ static int recover_group(struct lsm_store *store, struct base_slice group, uint6
     return rc;
 }
 
-/* Appends the mutations of a checked group that no TRUNCATE has removed. The caller holds
- * write_gate. */
-static int copy_untruncated(struct base_slice group, const struct group_index *index,
-                            struct base_buf *out)
-{
-    struct base_reader in = base_reader(group);
-    for (const struct lsmi_group_entry *e = index->entries; base_reader_left(&in); e++) {
-        struct model_mutation m;
-        model_mutation_decode_valid(&in, &m); /* validated by validate_group */
-        if (!model_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
-            BASE_TRY(base_buf_put(out, e->start, (size_t)(in.next - e->start)));
-    }
-    return BASE_OK;
-}
-
 enum write_flag {
     WRITE_IS_COPY = 1,     /* it is not captured */
     WRITE_IS_OWED = 2,     /* it may exceed the limit on the change logs */
     WRITE_HAS_DRAINED = 4, /* its writer has just drained the buffers of changes */
 };
 
-/* The state of a validated group while it is logged and applied. */
+/* The state of a group while it is validated, logged and applied. */
 struct write {
     struct lsmi_write_group group;
     struct group_index *index;
     enum lsm_durability durability;
+    bool is_postponed; /* the last attempt found the group valid, but did not try to commit it */
     bool is_captured;
     unsigned generation; /* of the change buffers, if the group is captured */
     uint64_t position;   /* of its commit log record, or 0 if it has none */
@@ -701,9 +695,11 @@ static inline int publish_group(struct lsm_store *store, const struct write *w,
     return rc;
 }
 
-/* Logs and applies the group, after any deferred ones. The caller holds write_gate. */
+/* Logs and applies the group, after any deferred ones. */
 static inline int commit_group(struct lsm_store *store, struct write *w, struct base_err *err)
 {
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
     BASE_TRY(lsmi_apply_deferred_groups(store, err));
     if (!reserve_deferral_space(store, w->group.bytes.len))
         return base_err_no_memory(err, "write");
@@ -719,14 +715,64 @@ static inline int commit_group(struct lsm_store *store, struct write *w, struct 
     return rc;
 }
 
-/* Completes a committed write after write_gate has been released. In periodic mode, syncs its
- * record or schedules the sync. Then starts the background work that has become due. */
-static inline int finish_write(struct lsm_store *store, const struct write *w, struct base_err *err)
+/* Replaces the contents of `out` by the mutations of a validated group that no TRUNCATE has
+ * removed. The group may itself be in `out`. */
+static int copy_untruncated(struct lsm_store *store, const struct write *w, struct base_buf *out)
 {
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
+    struct base_buf rest = {.len_max = SIZE_MAX};
+    struct base_reader in = base_reader(w->group.bytes);
+    for (const struct lsmi_group_entry *e = w->group.entries; base_reader_left(&in); e++) {
+        struct model_mutation m;
+        model_mutation_decode_valid(&in, &m); /* validated by validate_group */
+        if (!model_mutation_is_truncated(&m, atomic_load(&e->table->truncated_epoch)))
+            base_buf_add(&rest, e->start, (size_t)(in.next - e->start));
+    }
+
+    base_buf_fini(out);
+    *out = rest;
+    return base_buf_end(out);
+}
+
+/* Validates the group and commits it, or sets w->is_postponed for one of three reasons:
+ *  1. It has truncated mutations, which must not reach the commit log. The others are copied
+ *     to `storage`.
+ *  2. The change logs have no space for it, which is an error.
+ *  3. The change buffers must be drained first, for which the caller must release write_gate. */
+static inline int try_commit(struct lsm_store *store, unsigned flags, uint64_t epoch,
+                             struct write *w, struct base_buf *storage, struct base_err *err)
+{
+    BASE_ASSERT_READ_LOCKED(&store->write_gate);
+
+    if (BASE_UNLIKELY(atomic_load(&store->held_until_ns)))
+        lsmi_wait_while_held(store);
+    BASE_TRY(validate_group(store, epoch, w->group.bytes, w->group.count, w->index, err));
+
+    w->is_postponed = true;
+    w->is_captured = w->index->has_cdc_table && !(flags & WRITE_IS_COPY);
+    if (BASE_UNLIKELY(w->index->truncated_count))
+        return copy_untruncated(store, w, storage) ? base_err_no_memory(err, "write") : BASE_OK;
+    if (BASE_UNLIKELY(w->is_captured) && !(flags & WRITE_IS_OWED))
+        BASE_TRY(lsmi_changes_admit(store, &w->group, !w->index->has_undecided, err));
+
+    w->is_postponed =
+        w->is_captured && !(flags & WRITE_HAS_DRAINED) && lsmi_changes_needs_drain(&store->changes);
+    return w->is_postponed ? BASE_OK : commit_group(store, w, err);
+}
+
+/* Completes a write whose last attempt has returned `rc`, after write_gate has been released. In
+ * periodic mode, syncs its record or schedules the sync. Then starts the background work that has
+ * become due, and delays the writer if compaction lags. */
+static inline int finish_write(struct lsm_store *store, const struct write *w, int rc,
+                               uint64_t timeout_ns, struct base_err *err)
+{
+    if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))
+        lsmi_space_note_rejected_write(store, err);
+    BASE_TRY(rc);
     if (BASE_UNLIKELY(atomic_load_explicit(&store->disk_full_logged, memory_order_relaxed)))
         lsmi_space_note_success(store, true);
 
-    int rc = BASE_OK;
     const bool is_unsynced = w->position && store->options.sync != LSM_SYNC_BATCH;
     if (is_unsynced && w->durability == LSM_DURABLE_SYNCED)
         rc = lsmi_log_sync(store->log, w->position + 1, err);
@@ -742,9 +788,13 @@ static inline int finish_write(struct lsm_store *store, const struct write *w, s
     if (BASE_UNLIKELY(used > atomic_load_explicit(&store->flush_threshold, memory_order_relaxed) ||
                       lsmi_is_log_too_large(store)))
         lsmi_flush_for_space(store);
+
+    if (BASE_UNLIKELY(w->index->lag > LSMI_LAG_SLOWS_WRITERS) && rc == BASE_OK)
+        lsmi_slow_down_writer(store, w->index->lag, w->group.bytes.len, timeout_ns);
     return rc;
 }
 
+/* Writes a group. Each pass of the loop is one attempt, which holds write_gate once. */
 static int write_group(struct lsm_store *store, unsigned flags, uint64_t epoch,
                        struct base_slice group, size_t count, enum lsm_durability durability,
                        uint64_t timeout_ns, struct base_err *err)
@@ -752,63 +802,36 @@ static int write_group(struct lsm_store *store, unsigned flags, uint64_t epoch,
     struct base_err own;
     base_err_clear(&own);
     err = err ? err : &own;
-    BASE_TRY(admit_write(store, group, timeout_ns, err));
+    BASE_AUTO_BUF(untruncated, SIZE_MAX);
 
-    /* No group has more mutations than bytes, so a wrong count cannot cause a huge allocation. */
-    struct group_index index;
-    if (!init_index(&index, count < group.len ? count : group.len))
-        return base_err_no_memory(err, "write");
+    for (;;) {
+        BASE_TRY(admit_write(store, group, timeout_ns, err));
 
-    pthread_rwlock_rdlock(&store->write_gate);
-    if (BASE_UNLIKELY(atomic_load(&store->held_until_ns)))
-        lsmi_wait_while_held(store);
-    int rc = validate_group(store, epoch, group, count, &index, err);
+        /* No group has more mutations than bytes, so a wrong count cannot allocate much. */
+        struct group_index index;
+        if (!init_index(&index, count < group.len ? count : group.len))
+            return base_err_no_memory(err, "write");
 
-    /* Truncated mutations must not reach the commit log, so the write starts over without them. */
-    if (BASE_UNLIKELY(rc == BASE_OK && index.truncated_count)) {
-        const size_t left = count - index.truncated_count;
-        struct base_buf rest = {.len_max = SIZE_MAX};
-        rc = copy_untruncated(group, &index, &rest);
+        struct write w = {{group, index.entries, count}, &index, .durability = durability};
+        pthread_rwlock_rdlock(&store->write_gate);
+        const int rc = try_commit(store, flags, epoch, &w, &untruncated, err);
         pthread_rwlock_unlock(&store->write_gate);
         free_index(&index);
 
-        if (rc != BASE_OK)
-            rc = base_err_no_memory(err, "write");
-        else if (left)
-            rc = write_group(store, flags, epoch, base_buf_view(&rest), left, durability,
-                             timeout_ns, err);
-        base_buf_fini(&rest);
-        return rc;
+        if (BASE_LIKELY(!w.is_postponed))
+            return finish_write(store, &w, rc, timeout_ns, err);
+        if (rc != BASE_OK || index.truncated_count == count)
+            return rc;
+
+        /* Prepare the next attempt. */
+        if (index.truncated_count) {
+            group = base_buf_view(&untruncated);
+            count -= index.truncated_count;
+        } else {
+            BASE_TRY(lsmi_changes_make_room(store, err));
+            flags |= WRITE_HAS_DRAINED;
+        }
     }
-
-    /* Full change buffers must be drained without the gate, so that write starts over too. */
-    struct write w = {{group, index.entries, count}, &index, .durability = durability};
-    w.is_captured = rc == BASE_OK && index.has_cdc_table && !(flags & WRITE_IS_COPY);
-    if (BASE_UNLIKELY(w.is_captured) && !(flags & WRITE_IS_OWED))
-        rc = lsmi_changes_admit(store, &w.group, !index.has_undecided, err);
-    if (BASE_UNLIKELY(w.is_captured) &&
-        (rc != BASE_OK ||
-         (!(flags & WRITE_HAS_DRAINED) && lsmi_changes_needs_drain(&store->changes)))) {
-        pthread_rwlock_unlock(&store->write_gate);
-        free_index(&index);
-
-        BASE_TRY(rc == BASE_OK ? lsmi_changes_make_room(store, err) : rc);
-        return write_group(store, flags | WRITE_HAS_DRAINED, epoch, group, count, durability,
-                           timeout_ns, err);
-    }
-
-    if (rc == BASE_OK)
-        rc = commit_group(store, &w, err);
-    pthread_rwlock_unlock(&store->write_gate);
-    free_index(&index);
-
-    if (BASE_UNLIKELY(rc == BASE_E_NOSPACE))
-        lsmi_space_note_rejected_write(store, err);
-    if (BASE_LIKELY(rc == BASE_OK))
-        rc = finish_write(store, &w, err);
-    if (BASE_UNLIKELY(index.lag > LSMI_LAG_SLOWS_WRITERS) && rc == BASE_OK)
-        lsmi_slow_down_writer(store, index.lag, group.len, timeout_ns);
-    return rc;
 }
 
 int lsm_write(struct lsm_store *store, struct base_slice group, size_t mutation_count,
