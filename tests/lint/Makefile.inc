@@ -11,6 +11,7 @@ dist_check_SCRIPTS += \
 	tests/lint/includes \
 	tests/lint/interface \
 	tests/lint/layout \
+	tests/lint/locks \
 	tests/lint/must_fail \
 	tests/lint/paths \
 	tests/lint/safeguards \
@@ -28,6 +29,7 @@ TESTS += \
 	tests/lint/includes \
 	tests/lint/interface \
 	tests/lint/layout \
+	tests/lint/locks \
 	tests/lint/must_fail \
 	tests/lint/paths \
 	tests/lint/safeguards \
