@@ -747,7 +747,7 @@ const struct admini_command admini_commands[] = {
           "Tombstones are kept until all replicas have been repaired, so a member that stays "
           "down prevents their removal. --without excludes such a member. It keeps its place "
           "in the ring and receives all its rows again when it returns, but writes that only "
-          "it had acknowledged are lost.",
+          "it had acknowledged can be lost.",
       .flags = NODE_COMMAND_FLAGS(
           {"-pr, --partitioner-range",
            "Repair only this node's primary ranges; run it on every node"},
