@@ -70,6 +70,11 @@ BASE_MUST int admini_snapshot_open(struct node *node, struct admini_snapshot *sn
 /* Returns whether the member at this index is in another data centre than its predecessor. */
 bool admini_begins_dc(const struct admini_snapshot *snapshot, size_t member);
 void admini_snapshot_close(struct admini_snapshot *snapshot); /* also accepts a zeroed snapshot */
+struct backup_topology;
+/* Sets *out to the snapshot's data centres, without `local_dc`. They are allocated in `arena`, and
+ * outlive the snapshot. Returns OK or NOMEM. */
+BASE_MUST int admini_snapshot_get_topology(const struct admini_snapshot *snapshot,
+                                           struct base_arena *arena, struct backup_topology *out);
 
 /* The context of one command invocation. The command writes the members of its result to `json`, in
  * which the dispatcher has opened an object. The dispatcher discards that output if the command

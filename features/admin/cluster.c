@@ -502,15 +502,10 @@ static void put_warning(struct admini_call *call, struct base_slice keyspace, st
  * the named one. */
 static int put_warnings(struct admini_call *call)
 {
-    struct backup_topology topology = {
-        .dcs = base_arena_zalloc(&call->arena, call->cluster.member_count * sizeof *topology.dcs)};
+    struct backup_topology topology;
     struct base_buf text;
-    if (!topology.dcs)
+    if (admini_snapshot_get_topology(&call->cluster, &call->arena, &topology) != BASE_OK)
         return base_err_no_memory(call->err, NULL);
-
-    for (size_t i = 0; i < call->cluster.member_count; i++)
-        if (!call->cluster.members[i].leaving)
-            backup_topology_add(&topology, call->cluster.members[i].dc, false);
 
     base_buf_init_in_arena(&text, &call->arena, SIZE_MAX / 2);
     base_json_open_array(&call->json, "warnings");

@@ -4,13 +4,46 @@
 #include <stdio.h>
 
 #include "base/json.h"
+#include "base/scoped.h"
 #include "cql/ddl/describe.h"
+#include "features/admin/admin_private.h"
 #include "features/auth/auth.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
+#include "node/cluster/service.h"
 #include "node/core/parts.h"
 
 enum { RESPONSE_SIZE_MAX = 64 << 20 };
+
+int admini_snapshot_get_topology(const struct admini_snapshot *snapshot, struct base_arena *arena,
+                                 struct backup_topology *out)
+{
+    *out = (struct backup_topology){
+        .dcs = base_arena_alloc(arena, (snapshot->member_count + 1) * sizeof *out->dcs)};
+    if (!out->dcs)
+        return BASE_E_NOMEM;
+
+    for (size_t i = 0; i < snapshot->member_count; i++)
+        if (!snapshot->members[i].leaving)
+            backup_topology_add(out, snapshot->members[i].dc, !snapshot->members[i].info.alive);
+    for (size_t i = 0; i < out->dc_count; i++)
+        BASE_TRY(base_arena_copy(arena, out->dcs[i].name, &out->dcs[i].name));
+    return BASE_OK;
+}
+
+/* Reads the ring of a member or a coordinator-only node that runs in this process. */
+static int read_ring(struct node *node, struct base_arena *arena, struct backup_topology *out,
+                     struct base_err *err)
+{
+    BASE_SCOPED(struct admini_snapshot, snapshot, 1, err);
+    int rc = admini_snapshot_open(node, snapshot, err);
+    if (rc == BASE_OK)
+        rc = admini_snapshot_get_topology(snapshot, arena, out);
+    if (rc == BASE_OK)
+        rc = base_arena_copy(arena, base_slice_str(snapshot->local_dc), &out->local_dc);
+    admini_snapshot_close(snapshot);
+    return rc;
+}
 
 /* Counts the elements of `members`, a JSON array of objects that have the member `datacenter` and
  * may have the `state` and `status` of the command `status`. */
@@ -68,9 +101,10 @@ static int add_rows(struct backup_topology *topology, struct node_session *sessi
 int admin_get_topology(struct node_session *session, struct base_arena *arena,
                        struct backup_topology *out, struct base_err *err)
 {
-    const struct node *node = node_session_node(session);
+    struct node *node = node_session_node(session);
     int rc = BASE_OK;
     *out = (struct backup_topology){0};
+    BASE_TRY(node_begin_request(session, err));
 
     if (node_is_foreign(node)) {
         rc = add_rows(out, session, "local", arena, err);
@@ -81,14 +115,18 @@ int admin_get_topology(struct node_session *session, struct base_arena *arena,
             rc = add_rows(out, session, "peers_v2", arena, err);
         if (rc == BASE_E_INVALID) /* ScyllaDB lacks that table. */
             rc = add_rows(out, session, "peers", arena, err);
+    } else if (node_is_clustered(node)) {
+        rc = read_ring(node, arena, out, err);
     } else if (!node_is_standalone(node)) {
+        /* The ring is in the process that owns the directory. The only request with which an owner
+         * of release 0.7.0 or 0.8.0 reports it is the command `status`. */
         struct base_buf status, dc;
         base_buf_init_in_arena(&dc, arena, RESPONSE_SIZE_MAX);
         base_buf_init_in_arena(&status, arena, RESPONSE_SIZE_MAX);
-        rc = admin_run(node_session_node(session), session, "status", NULL, 0, &status, err);
+        rc = admin_run(node, session, "status", NULL, 0, &status, err);
         if (rc == BASE_OK)
             rc = add_members(out, base_json_member(base_buf_view(&status), "nodes"), arena, err);
-        /* The directory's owner answers, and one of release 0.7.0 does not name its data centre. */
+        /* An owner of release 0.7.0 does not name its data centre. */
         if (rc == BASE_OK && base_json_member(base_buf_view(&status), "local_datacenter").len)
             rc = base_json_get_string(base_buf_view(&status), "local_datacenter", &dc);
         out->local_dc = base_buf_view(&dc);
