@@ -338,18 +338,20 @@ static int add_roles(struct authi_directory_read *read)
 
 static struct authi_stored_grant decode_grant(const struct base_slice *values)
 {
-    struct authi_stored_grant grant = {.role = values[0],
-                                       .resource_name = values[1],
-                                       .permission_set = values[2],
-                                       .role_id = values[3],
-                                       .resource_id = values[4]};
+    /* The columns of AUTHI_SELECT_GRANTS. */
+    enum { ROLE, RESOURCE, PERMISSIONS, ROLE_ID, RESOURCE_ID, SCHEMA_EPOCH };
+    struct authi_stored_grant grant = {.role = values[ROLE],
+                                       .resource_name = values[RESOURCE],
+                                       .permission_set = values[PERMISSIONS],
+                                       .role_id = values[ROLE_ID],
+                                       .resource_id = values[RESOURCE_ID]};
     struct base_slice name;
     if (grant.resource_id.len != sizeof grant.resource.id.bytes ||
-        values[5].len != sizeof(uint64_t) ||
+        values[SCHEMA_EPOCH].len != sizeof(uint64_t) ||
         !cql_resource_decode(grant.resource_name, &grant.resource))
         return grant;
     memcpy(grant.resource.id.bytes, grant.resource_id.data, sizeof grant.resource.id.bytes);
-    grant.schema_epoch = base_get_be64(values[5].data);
+    grant.schema_epoch = base_get_be64(values[SCHEMA_EPOCH].data);
     for (struct base_reader in = authi_set_open(grant.permission_set); authi_set_next(&in, &name);)
         grant.permissions |= cql_permission_find(name);
     grant.is_bound =

@@ -23,16 +23,17 @@ bool authi_role_name_is_valid(struct base_slice name)
 
 void authi_role_decode(const char *name, const struct base_slice *values, struct authi_role *role)
 {
+    enum { CAN_LOGIN, IS_SUPERUSER, HASH, LOGIN_WRITETIME, LOGIN_TTL }; /* AUTHI_ROLE_COLUMNS */
     bool is_default_name = strcmp(name, AUTHI_DEFAULT_ROLE) == 0;
     *role = (struct authi_role){.exists = values != NULL};
     if (values) {
-        role->can_login = is_true(values[0]);
-        role->is_superuser = is_true(values[1]);
-        if (values[2].len && values[2].len <= AUTHI_HASH_LEN_MAX)
-            memcpy(role->hash, values[2].data, values[2].len);
-        if (values[3].len == sizeof(int64_t))
-            role->login_since_us = (int64_t)base_get_be64(values[3].data);
-        role->login_expires = values[4].len > 0;
+        role->can_login = is_true(values[CAN_LOGIN]);
+        role->is_superuser = is_true(values[IS_SUPERUSER]);
+        if (values[HASH].len && values[HASH].len <= AUTHI_HASH_LEN_MAX)
+            memcpy(role->hash, values[HASH].data, values[HASH].len);
+        if (values[LOGIN_WRITETIME].len == sizeof(int64_t))
+            role->login_since_us = (int64_t)base_get_be64(values[LOGIN_WRITETIME].data);
+        role->login_expires = values[LOGIN_TTL].len > 0;
         if (strcmp(role->hash, AUTHI_DROPPED_HASH) == 0)
             *role = (struct authi_role){0};
     } else if (is_default_name) {

@@ -3,9 +3,10 @@
  *
  * The request consists of:
  *  - the id of the client process and the busy timeout in nanoseconds, as varints
- *  - a varint that is 0, and is ignored
+ *  - a reserved varint, which release 0.5.0 used for an epoch. Processes of all releases since
+ *    0.7.0 may share a directory and expect it, so removing it needs a new NODEI_IPC_VERSION.
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
- *    in the order of get_numbers(), and the read set (varint length, bytes).
+ *    in the order of get_state(), and the read set (varint length, bytes).
  *  - a request of another type, or nothing for node_backend.update_txn
  *
  * If the request has a state with its reads, a successful response ends with the new commit_number
@@ -19,48 +20,58 @@
 #include "node/ipc/call.h"
 #include "node/serial/conflict/conflict.h"
 
-enum { NUMBER_COUNT = 9, TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
+enum { RESERVED = 0, TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
 
 /* The owner's side. */
 
-static bool get_numbers(struct base_reader *in, struct nodei_txn_state *state)
-{
-    uint64_t numbers[NUMBER_COUNT];
-    for (size_t i = 0; i < NUMBER_COUNT; i++)
-        if (!base_get_varint(in, &numbers[i]))
-            return false;
-    if (numbers[4] > NODEI_LOCK_TABLES || numbers[5] > INT64_MAX || numbers[7] > SIZE_MAX / 2 ||
-        numbers[8] > INT64_MAX)
-        return false;
+/* The part of a request that precedes the read set. */
+struct head {
+    uint64_t client_id, busy_timeout_ns;
+    uint8_t has_state;
+    struct nodei_txn_state state;
+};
 
-    *state = (struct nodei_txn_state){.id = numbers[0],
-                                      .serial = numbers[1],
-                                      .commit_number = numbers[2],
-                                      .source_id = numbers[3],
-                                      .scope = (enum nodei_lock_scope)numbers[4],
-                                      .now_s = (int64_t)numbers[5],
-                                      .flags = (unsigned)numbers[6],
-                                      .validated_len = (size_t)numbers[7],
-                                      .expires_s = (int64_t)numbers[8]};
-    return true;
-}
-
+/* Reads the numbers of a state. Returns false if they are malformed. */
 static bool get_state(struct base_reader *in, struct nodei_txn_state *state)
 {
-    return get_numbers(in, state) && base_get_bytes(in, &state->reads) &&
-           state->validated_len <= state->reads.len;
+    uint64_t scope, now_s, flags, validated_len, expires_s;
+    if (!base_get_varint(in, &state->id) || !base_get_varint(in, &state->serial) ||
+        !base_get_varint(in, &state->commit_number) || !base_get_varint(in, &state->source_id) ||
+        !base_get_varint(in, &scope) || !base_get_varint(in, &now_s) ||
+        !base_get_varint(in, &flags) || !base_get_varint(in, &validated_len) ||
+        !base_get_varint(in, &expires_s))
+        return false;
+
+    state->scope = (enum nodei_lock_scope)scope;
+    state->now_s = (int64_t)now_s;
+    state->flags = (unsigned)flags;
+    state->validated_len = (size_t)validated_len;
+    state->expires_s = (int64_t)expires_s;
+    return scope <= NODEI_LOCK_TABLES && now_s <= INT64_MAX && validated_len <= SIZE_MAX / 2 &&
+           expires_s <= INT64_MAX;
 }
 
-bool nodei_peek_txn_state(struct base_slice head, struct nodei_txn_state *state)
+/* Reads the head that follows the request's type. Returns false if it is malformed. */
+static bool get_head(struct base_reader *in, struct head *head)
 {
-    struct base_reader in = base_reader(head);
-    uint64_t client_id, timeout_ns, epoch;
-    uint8_t type, has_state;
+    uint64_t reserved;
+    *head = (struct head){0};
+    return base_get_varint(in, &head->client_id) && head->client_id &&
+           base_get_varint(in, &head->busy_timeout_ns) && head->busy_timeout_ns <= UINT64_MAX / 2 &&
+           base_get_varint(in, &reserved) && base_get_u8(in, &head->has_state) &&
+           (!head->has_state || get_state(in, &head->state));
+}
 
-    return base_get_u8(&in, &type) && type == NODEI_REQUEST_IN_TXN &&
-           base_get_varint(&in, &client_id) && base_get_varint(&in, &timeout_ns) &&
-           base_get_varint(&in, &epoch) && base_get_u8(&in, &has_state) && has_state &&
-           get_numbers(&in, state);
+bool nodei_peek_txn_state(struct base_slice bytes, struct nodei_txn_state *state)
+{
+    struct base_reader in = base_reader(bytes);
+    struct head head;
+    uint8_t type;
+    if (!base_get_u8(&in, &type) || type != NODEI_REQUEST_IN_TXN || !get_head(&in, &head))
+        return false;
+
+    *state = head.state;
+    return head.has_state;
 }
 
 /* Executes the rest of the request. A member of a cluster keeps no snapshots, so it serves only
@@ -95,24 +106,24 @@ int nodei_handle_in_txn(struct nodei_handler *handler, struct base_reader *in, s
                         struct base_err *err)
 {
     struct node_session *session = handler->session;
-    struct nodei_txn_state state = {0};
-    uint8_t has_state;
-    if (!base_get_varint(in, &session->serial.client_id) || !session->serial.client_id ||
-        !base_get_varint(in, &session->serial.busy_timeout_ns) ||
-        session->serial.busy_timeout_ns > UINT64_MAX / 2 || !base_get_varint(in, &(uint64_t){0}) ||
-        !base_get_u8(in, &has_state) || (has_state && !get_state(in, &state)))
+    struct head head;
+    struct nodei_txn_state *state = &head.state;
+    if (!get_head(in, &head) || (head.has_state && !base_get_bytes(in, &state->reads)) ||
+        state->validated_len > state->reads.len)
         return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed request");
-    atomic_store(&handler->client_id, session->serial.client_id);
+    session->serial.client_id = head.client_id;
+    session->serial.busy_timeout_ns = head.busy_timeout_ns;
+    atomic_store(&handler->client_id, head.client_id);
 
-    const bool has_trailer = has_state && !(state.flags & NODEI_TXN_OMITS_READS);
-    const int rc = execute(handler, has_state ? &state : NULL, in, out, err);
+    const bool has_trailer = head.has_state && !(state->flags & NODEI_TXN_OMITS_READS);
+    const int rc = execute(handler, head.has_state ? state : NULL, in, out, err);
     session->serial.busy_timeout_ns = NODEI_BUSY_TIMEOUT_DEFAULT_NS;
-    handler->may_have_snapshots |= has_state;
+    handler->may_have_snapshots |= head.has_state;
     if (rc != BASE_OK || !has_trailer)
         return rc;
 
-    uint8_t trailer[TRAILER_LEN] = {[8] = (uint8_t)state.scope};
-    base_put_le64(trailer, state.commit_number);
+    uint8_t trailer[TRAILER_LEN] = {[8] = (uint8_t)state->scope};
+    base_put_le64(trailer, state->commit_number);
     return base_buf_put(out, trailer, sizeof trailer) == BASE_OK
                ? BASE_OK
                : base_err_set(err, BASE_E_UNKNOWN, "out of memory after the request was executed");
@@ -131,16 +142,16 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
 
     *p++ = NODEI_REQUEST_IN_TXN;
     p = base_put_varint(base_put_varint(p, a->client_id), timeout_ns);
-    p = base_put_varint(p, 0);
+    *p++ = RESERVED;
     *p++ = state != NULL;
     if (state) {
-        const uint64_t numbers[NUMBER_COUNT] = {
+        const uint64_t numbers[] = {
             state->id,        state->serial,        state->commit_number,
             state->source_id, state->scope,         (uint64_t)state->now_s,
-            state->flags,     state->validated_len, (uint64_t)state->expires_s};
-        for (size_t i = 0; i < NUMBER_COUNT; i++)
+            state->flags,     state->validated_len, (uint64_t)state->expires_s,
+            state->reads.len};
+        for (size_t i = 0; i < BASE_COUNT(numbers); i++)
             p = base_put_varint(p, numbers[i]);
-        p = base_put_varint(p, state->reads.len);
     }
     return base_slice(head, (size_t)(p - head));
 }

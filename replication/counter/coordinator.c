@@ -314,19 +314,23 @@ void repli_counter_end_task(struct repl *repl, struct repli_counter_task *task,
 static void decode_failure(const struct base_message *reply, struct repli_counter_result *result)
 {
     struct base_slice detail;
-    uint64_t n[5] = {0};
-    uint8_t maybe_applied = 1;
+    uint64_t required, received, alive, failures, uptime_us;
+    uint8_t maybe_applied;
     (void)repli_failure_get(reply, &detail, &result->text);
+
     struct base_reader in = base_reader(detail);
-    bool read = base_get_u8(&in, &maybe_applied);
-    for (size_t i = 0; read && i < BASE_COUNT(n); i++)
-        read = base_get_varint(&in, &n[i]) && (i == 4 || n[i] <= RING_MEMBERS_MAX);
-    result->maybe_applied = !read || maybe_applied;
-    result->required = read ? (unsigned)n[0] : 1;
-    result->received = read ? (unsigned)n[1] : 0;
-    result->alive = read ? (unsigned)n[2] : 1;
-    result->failures = read ? (unsigned)n[3] : 1;
-    result->uptime_us = read ? n[4] : 0;
+    const bool is_valid = base_get_u8(&in, &maybe_applied) && base_get_varint(&in, &required) &&
+                          required <= RING_MEMBERS_MAX && base_get_varint(&in, &received) &&
+                          received <= RING_MEMBERS_MAX && base_get_varint(&in, &alive) &&
+                          alive <= RING_MEMBERS_MAX && base_get_varint(&in, &failures) &&
+                          failures <= RING_MEMBERS_MAX && base_get_varint(&in, &uptime_us);
+
+    result->maybe_applied = !is_valid || maybe_applied;
+    result->required = is_valid ? (unsigned)required : 1;
+    result->received = is_valid ? (unsigned)received : 0;
+    result->alive = is_valid ? (unsigned)alive : 1;
+    result->failures = is_valid ? (unsigned)failures : 1;
+    result->uptime_us = is_valid ? uptime_us : 0;
 }
 
 /* Handles the outcome of a COUNTER request, and decides whether the update may have been

@@ -145,16 +145,17 @@ static int read_checkpoint_file(struct serveri_call *call)
 /* Handles POST checkpoint-log?args=POSITION,CHECK,UPTO,NEEDED[,gains] for a following backup. */
 static int read_checkpoint_log(struct serveri_call *call)
 {
-    uint64_t numbers[4];
+    uint64_t position, check, upto, needed;
     const bool knows_gains = call->arg_count == 5 && strcmp(call->args[4], "gains") == 0;
-    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
-        if (call->arg_count != BASE_COUNT(numbers) + knows_gains ||
-            !parse_number(call->args[i], UINT64_MAX, &numbers[i]))
-            return base_err_set(&call->err, BASE_E_SYNTAX,
-                                "expected args=POSITION,CHECK,UPTO,NEEDED");
+    if (call->arg_count != 4u + knows_gains ||
+        !parse_number(call->args[0], UINT64_MAX, &position) ||
+        !parse_number(call->args[1], UINT64_MAX, &check) ||
+        !parse_number(call->args[2], UINT64_MAX, &upto) ||
+        !parse_number(call->args[3], UINT64_MAX, &needed))
+        return base_err_set(&call->err, BASE_E_SYNTAX, "expected args=POSITION,CHECK,UPTO,NEEDED");
 
-    return backup_checkpoint_read_log(call->node, numbers[0], numbers[1], numbers[2], numbers[3],
-                                      knows_gains, &call->response, &call->err);
+    return backup_checkpoint_read_log(call->node, position, check, upto, needed, knows_gains,
+                                      &call->response, &call->err);
 }
 
 static int run_command(struct serveri_call *call)
