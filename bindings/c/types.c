@@ -17,32 +17,6 @@ enum { DIGITS_128 = 38, SCALE_MAX = 1000 };
 
 enum fit { FITS, TOO_FINE, TOO_LARGE };
 
-/* Magnitudes of decimals, least significant limb first. */
-
-/* Multiplies by `factor` and adds `carry`. Returns false on overflow. */
-static bool multiply(uint32_t *limbs, uint32_t factor, uint64_t carry)
-{
-    for (size_t i = 0; i < CAPI_LIMBS; i++, carry >>= 32)
-        limbs[i] = (uint32_t)(carry += (uint64_t)limbs[i] * factor);
-    return carry == 0;
-}
-
-/* Returns false if there is a remainder. */
-static bool divide_by_ten(uint32_t *limbs)
-{
-    uint64_t rest = 0;
-    for (size_t i = CAPI_LIMBS; i-- > 0; rest %= 10)
-        limbs[i] = (uint32_t)((rest = rest << 32 | limbs[i]) / 10);
-    return rest == 0;
-}
-
-static void negate(uint32_t *limbs)
-{
-    for (size_t i = 0; i < CAPI_LIMBS; i++)
-        limbs[i] = ~limbs[i];
-    multiply(limbs, 1, 1);
-}
-
 /* Types. */
 
 int capi_type_init(struct capi_type *type, struct base_arena *arena, const struct model_type *cql)
@@ -94,10 +68,6 @@ void capi_type_set_format(struct capi_type *type, const char *code)
         (is_suitable && ((f.layout == CAPI_OFFSETS && f.width == 8) ||
                          (kind == MODEL_TYPE_TIMESTAMP && strcmp(code, "tsm:UTC"))));
     type->format = differs ? f : (struct capi_format){0};
-
-    memset(type->limit, 0, sizeof type->limit);
-    for (int i = 0; type->format.family == CAPI_DECIMAL && i <= f.precision; i++)
-        multiply(type->limit, 10, i == 0);
 }
 
 static int set_decimal(struct capi_type *type, struct base_arena *arena, int precision, int scale,
@@ -180,38 +150,14 @@ static enum fit encode_integer(const struct capi_format *format, __int128 n, uin
 static enum fit encode_decimal(const struct capi_type *type, struct base_slice value, uint8_t *out)
 {
     const size_t start = type->cql->kind == MODEL_TYPE_DECIMAL ? sizeof(int32_t) : 0;
-    int64_t shift = (int64_t)type->format.scale - (start ? (int32_t)base_get_be32(value.data) : 0);
-    uint32_t limbs[CAPI_LIMBS];
-    if (value.len <= start || value.len - start > sizeof limbs)
+    const int64_t scale = start ? (int32_t)base_get_be32(value.data) : 0;
+    if (value.len <= start)
         return TOO_LARGE;
 
-    const bool is_negative = value.data[start] & 0x80;
-    memset(limbs, is_negative ? 0xff : 0, sizeof limbs);
-    for (size_t i = 0; i < value.len - start; i++)
-        ((uint8_t *)limbs)[i] = value.data[value.len - 1 - i];
-    if (is_negative)
-        negate(limbs);
-
-    /* Any number but zero ends these loops within a hundred steps. */
-    shift = shift > 100 ? 100 : shift < -100 ? -100 : shift;
-    for (; shift < 0; shift++)
-        if (!divide_by_ten(limbs))
-            return TOO_FINE;
-    for (; shift > 0; shift--)
-        if (!multiply(limbs, 10, 0))
-            return TOO_LARGE;
-
-    size_t top = CAPI_LIMBS - 1;
-    while (top > 0 && limbs[top] == type->limit[top])
-        top--;
-    if (limbs[top] >= type->limit[top])
-        return TOO_LARGE;
-
-    if (is_negative)
-        negate(limbs);
-    if (out)
-        memcpy(out, limbs, (size_t)type->format.width);
-    return FITS;
+    const int rc = model_varint_to_fixed(base_slice(value.data + start, value.len - start),
+                                         type->format.scale - scale, type->format.precision, out,
+                                         (size_t)type->format.width);
+    return rc == BASE_OK ? FITS : rc == BASE_E_CONDITION ? TOO_FINE : TOO_LARGE;
 }
 
 static enum fit encode_half(const struct capi_format *format, float value, uint8_t *out)

@@ -11,8 +11,6 @@
 #include "bindings/c/format.h"
 #include "model/schema/schema.h"
 
-enum { CAPI_LIMBS = 10 }; /* 32 bits each, enough for 76 digits and a further factor of 10 */
-
 /* The categories of a text column, in their order. */
 struct capi_dictionary {
     struct capi_format index;
@@ -29,7 +27,6 @@ struct capi_type {
     struct capi_dictionary *dictionary; /* or NULL; `format` is then that of its values */
     bool is_encoded;                    /* its values must pass capi_encode() */
     bool is_declared;                   /* it comes from the SQL definition, and cannot widen */
-    uint32_t limit[CAPI_LIMBS];         /* of a decimal, 10 to the power of its precision */
 };
 
 /* Initializes the default type for `cql`. */

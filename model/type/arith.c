@@ -10,6 +10,9 @@
 
 /* The minimum precision and the maximum scale of a quotient, as in Cassandra's DecimalType. */
 enum { QUOTIENT_DIGITS = 32, QUOTIENT_SCALE_MAX = 1000 };
+/* The limits of model_varint_to_fixed(). A value has fewer than FIXED_EXPONENT_MAX digits, so every
+ * exponent beyond that has the same result. */
+enum { FIXED_SOURCE_LEN_MAX = 40, FIXED_EXPONENT_MAX = 100 };
 
 /* Varint. */
 
@@ -59,6 +62,41 @@ int model_varint_abs(struct base_slice value, struct base_buf *out)
     if (value.len && value.data[0] >= 0x80)
         return model_varint_arith(MODEL_SUBTRACT, base_slice("\0", 1), value, out);
     return base_buf_put_slice(out, value);
+}
+
+int model_varint_to_fixed(struct base_slice value, int64_t exponent, int precision, uint8_t *out,
+                          size_t size_bytes)
+{
+    if (value.len > FIXED_SOURCE_LEN_MAX)
+        return BASE_E_LIMIT;
+
+    /* GMP allocates memory, so the usual value, which is small and has the right scale, avoids
+     * it. */
+    if (value.len <= 8 && exponent == 0) {
+        const int64_t small = model_varint_to_i64(value);
+        int digits = 0;
+        for (int64_t rest = small; rest; rest /= 10)
+            digits++;
+        for (size_t i = 0; out && i < size_bytes; i++)
+            out[i] = (uint8_t)(small >> (i < 8 ? 8 * i : 63));
+        return digits <= precision ? BASE_OK : BASE_E_LIMIT;
+    }
+
+    mpz_t n, power;
+    mpz_inits(n, power, NULL);
+    modeli_mpz_get(value, n);
+    const bool is_huge = exponent > FIXED_EXPONENT_MAX || exponent < -FIXED_EXPONENT_MAX;
+    mpz_ui_pow_ui(power, 10, is_huge ? FIXED_EXPONENT_MAX : (unsigned long)llabs(exponent));
+    const bool is_integer = exponent >= 0 || mpz_divisible_p(n, power);
+    (exponent >= 0 ? mpz_mul : mpz_tdiv_q)(n, n, power);
+
+    mpz_ui_pow_ui(power, 10, (unsigned long)precision);
+    const bool fits = mpz_cmpabs(n, power) < 0;
+    mpz_fdiv_r_2exp(n, n, 8 * size_bytes); /* two's complement */
+    if (out)
+        mpz_export(memset(out, 0, size_bytes), NULL, -1, 1, 0, 0, n);
+    mpz_clears(n, power, NULL);
+    return !is_integer ? BASE_E_CONDITION : fits ? BASE_OK : BASE_E_LIMIT;
 }
 
 /* A decoded decimal, whose value is unscaled * 10^-scale. */

@@ -20,6 +20,12 @@ int64_t model_varint_to_i64(struct base_slice value);
 BASE_MUST int model_varint_arith(enum model_arith_op op, struct base_slice a, struct base_slice b,
                                  struct base_buf *out);
 BASE_MUST int model_varint_abs(struct base_slice value, struct base_buf *out);
+/* Writes `value` times 10^`exponent` to `out`, unless that is NULL, as `size_bytes` of
+ * little-endian two's complement. These bytes must suffice for `precision` digits, of which there
+ * are at most 76. Returns CONDITION if the result is not an integer, and LIMIT if it has more
+ * digits or `value` exceeds 40 bytes. `out` is undefined after a failure. */
+BASE_MUST int model_varint_to_fixed(struct base_slice value, int64_t exponent, int precision,
+                                    uint8_t *out, size_t size_bytes);
 
 /* Decimal. */
 

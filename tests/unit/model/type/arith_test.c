@@ -124,6 +124,37 @@ TEST(varints)
     ck_assert_int_eq(model_varint_to_i64(base_slice(long_one, 10)), 0x030405060708090A);
 }
 
+/* Returns the result of model_varint_to_fixed() for 32 bytes as text, or the name of its error. */
+static const char *to_fixed(const char *digits, int64_t exponent, int precision)
+{
+    BASE_AUTO_BUF(value, 100);
+    uint8_t little[32], big[32];
+    const int rc = model_varint_to_fixed(of_text(MODEL_TYPE_VARINT, digits, &value), exponent,
+                                         precision, little, sizeof little);
+    if (rc != BASE_OK)
+        return rc == BASE_E_CONDITION ? "fraction" : "limit";
+
+    for (size_t i = 0; i < sizeof big; i++)
+        big[i] = little[sizeof big - 1 - i];
+    return as_text(MODEL_TYPE_VARINT, base_slice(big, sizeof big));
+}
+
+TEST(fixed_size)
+{
+    ck_assert_str_eq(to_fixed("-999", 0, 3), "-999");
+    ck_assert_str_eq(to_fixed("-1000", 0, 3), "limit");
+    ck_assert_str_eq(to_fixed("-9223372036854775808", 0, 19), "-9223372036854775808");
+    ck_assert_str_eq(to_fixed("-99", 1, 3), "-990");
+    ck_assert_str_eq(to_fixed("100", 1, 3), "limit");
+    ck_assert_str_eq(to_fixed("-1200", -2, 2), "-12");
+    ck_assert_str_eq(to_fixed("1201", -2, 1), "fraction");
+    ck_assert_str_eq(to_fixed("-18446744073709551616", 20, 40),
+                     "-1844674407370955161600000000000000000000");
+    ck_assert_str_eq(to_fixed("0", INT32_MAX, 1), "0");
+    ck_assert_str_eq(to_fixed("1", INT32_MAX, 76), "limit");
+    ck_assert_str_eq(to_fixed("1", INT32_MIN, 76), "fraction");
+}
+
 TEST(too_long)
 {
     struct base_buf a, out;
