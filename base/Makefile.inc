@@ -4,6 +4,8 @@ libbase_la_SOURCES = \
 	base/arena.c \
 	base/arena.h \
 	base/assert.h \
+	base/base64.c \
+	base/base64.h \
 	base/bytes.c \
 	base/bytes.h \
 	base/checksum.c \

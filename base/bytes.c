@@ -4,6 +4,7 @@
 #include "base/hex.h"
 
 #include <ctype.h>
+#include <nettle/memops.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -11,14 +12,41 @@ bool base_slice_equal_nocase(struct base_slice a, struct base_slice b)
 {
     if (a.len != b.len)
         return false;
-    for (size_t i = 0; i < a.len; i++) {
-        uint8_t x = a.data[i], y = b.data[i];
-        x = x >= 'A' && x <= 'Z' ? (uint8_t)(x + 32) : x;
-        y = y >= 'A' && y <= 'Z' ? (uint8_t)(y + 32) : y;
-        if (x != y)
+    for (size_t i = 0; i < a.len; i++)
+        if (base_to_lower(a.data[i]) != base_to_lower(b.data[i]))
             return false;
-    }
     return true;
+}
+
+bool base_slice_equal_in_constant_time(struct base_slice a, struct base_slice b)
+{
+    return a.len == b.len && memeql_sec(a.data, b.data, a.len);
+}
+
+bool base_slice_take_prefix(struct base_slice *text, const char *prefix)
+{
+    if (!base_slice_starts_with(*text, prefix))
+        return false;
+    *text = base_slice(text->data + strlen(prefix), text->len - strlen(prefix));
+    return true;
+}
+
+bool base_parse_u64(struct base_slice text, uint64_t max, uint64_t *out)
+{
+    *out = 0;
+    for (size_t i = 0; i < text.len; i++)
+        if (!base_is_digit(text.data[i]) || __builtin_mul_overflow(*out, 10, out) ||
+            __builtin_add_overflow(*out, text.data[i] - '0', out))
+            return false;
+    return text.len > 0 && *out <= max;
+}
+
+size_t base_utf8_count(struct base_slice text)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < text.len; i++)
+        count += (text.data[i] & 0xc0) != 0x80;
+    return count;
 }
 
 struct base_slice base_slice_cut(struct base_slice *rest, char separator)

@@ -40,6 +40,20 @@ static inline int base_slice_compare(struct base_slice a, struct base_slice b)
     return c ? c : (a.len > b.len) - (a.len < b.len);
 }
 bool base_slice_equal_nocase(struct base_slice a, struct base_slice b); /* ASCII only */
+/* Works like base_slice_equal(), in a time that depends only on the lengths. Use it for secrets. */
+bool base_slice_equal_in_constant_time(struct base_slice a, struct base_slice b);
+static inline bool base_slice_starts_with(struct base_slice text, const char *prefix)
+{
+    const size_t len = strlen(prefix);
+    return text.len >= len && (len == 0 || memcmp(text.data, prefix, len) == 0);
+}
+/* Returns whether *text starts with `prefix`, and if so removes that from it. */
+bool base_slice_take_prefix(struct base_slice *text, const char *prefix);
+/* Parses decimal digits without a sign or blanks. Returns false if `text` is empty, has another
+ * character or exceeds `max`. *out is then undefined. */
+BASE_MUST bool base_parse_u64(struct base_slice text, uint64_t max, uint64_t *out);
+/* Returns the number of characters in valid UTF-8. */
+size_t base_utf8_count(struct base_slice text);
 /* Returns the bytes before the first `separator`, and removes them and the separator from *rest.
  * If there is no separator, returns all of *rest and sets it to a slice whose `data` is NULL. */
 struct base_slice base_slice_cut(struct base_slice *rest, char separator);
@@ -218,6 +232,10 @@ static inline bool base_is_digit(uint8_t c)
 static inline bool base_is_letter(uint8_t c)
 {
     return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+}
+static inline uint8_t base_to_lower(uint8_t c)
+{
+    return c >= 'A' && c <= 'Z' ? c | 0x20 : c;
 }
 static inline void base_put_be16(uint8_t *p, uint16_t v)
 {

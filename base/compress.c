@@ -154,10 +154,7 @@ static const char *const names[] = {
 
 int base_compressor_by_name(struct base_slice name)
 {
-    static const char package[] = "org.apache.cassandra.io.compress.";
-    size_t n = sizeof package - 1;
-    if (name.len > n && memcmp(name.data, package, n) == 0)
-        name = base_slice(name.data + n, name.len - n);
+    base_slice_take_prefix(&name, "org.apache.cassandra.io.compress.");
     for (size_t i = 0; i < BASE_COUNT(names); i++)
         if (base_slice_equal(name, base_slice_str(names[i])))
             return (int)i;

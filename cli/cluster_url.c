@@ -44,7 +44,7 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
         BASE_TRY(driver_open(&c, &config, err));
         rc = driver_simple_query(&c, &arena, "SELECT listen_port FROM system.local", &reply, err);
         if (rc == BASE_OK && reply.result.rows.len == 8) /* a length and a big-endian int */
-            *port = (uint16_t)(reply.result.rows.data[6] << 8 | reply.result.rows.data[7]);
+            *port = base_get_be16(reply.result.rows.data + 6);
         driver_close(&c);
     } else {
         struct base_buf url, json = {0};

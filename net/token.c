@@ -16,18 +16,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/base64.h"
+
 enum { PATH_LEN_MAX = 4096, RANDOM_LEN = NET_TOKEN_BYTES, MAC_AT = 22 };
 
 static void encode_base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    for (int i = 0; i < NET_TOKEN_LEN; i++) {
-        int bit = i * 6;
-        unsigned pair =
-            (unsigned)in[bit / 8] << 8 | (bit / 8 + 1 < RANDOM_LEN ? in[bit / 8 + 1] : 0u);
-        out[i] = digits[pair >> (10 - bit % 8) & 63];
-    }
-    out[NET_TOKEN_LEN] = 0;
+    char text[BASE_BASE64_SIZE(RANDOM_LEN)];
+    memcpy(out, text, base_base64_print(base_slice(in, RANDOM_LEN), text) + 1);
 }
 
 /* Atomically replaces `path` with a file of mode 0600 that contains `text`. */
@@ -219,14 +215,8 @@ int net_token_write(const char *path, const uint8_t bytes[NET_TOKEN_BYTES], stru
 bool net_token_in_request(const struct net_http_request *request, const char *token)
 {
     struct base_slice header = net_http_header(request, "Authorization");
-    static const char scheme[] = "Bearer ";
-    size_t prefix = sizeof scheme - 1;
-    if (header.len != prefix + NET_TOKEN_LEN || memcmp(header.data, scheme, prefix) != 0)
-        return false;
-    unsigned differ = 0;
-    for (size_t i = 0; i < NET_TOKEN_LEN; i++)
-        differ |= (unsigned)(header.data[prefix + i] ^ (uint8_t)token[i]);
-    return differ == 0;
+    return base_slice_take_prefix(&header, "Bearer ") &&
+           base_slice_equal_in_constant_time(header, base_slice(token, NET_TOKEN_LEN));
 }
 
 /* Builds the path of the record that locates the token of this user's node at host:port. If `make`

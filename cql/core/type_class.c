@@ -15,7 +15,7 @@
 #include "model/type/type.h"
 
 static const char package[] = "org.apache.cassandra.db.marshal.";
-enum { PACKAGE_LEN = sizeof package - 1, FIELDS_MAX = 4096 };
+enum { FIELDS_MAX = 4096 };
 
 /* Formatting. */
 
@@ -134,14 +134,11 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
 static int parse_dimension(struct parser *p, struct model_type *type)
 {
     struct base_slice digits = accept_char(p, ',') ? read_word(p) : (struct base_slice){0};
-    if (digits.len == 0 || digits.len > 5)
+    uint64_t dimension;
+    if (digits.len > 5 || !base_parse_u64(digits, UINT32_MAX, &dimension) || dimension == 0)
         return malformed_error(p);
-    for (size_t i = 0; i < digits.len; i++) {
-        if (digits.data[i] < '0' || digits.data[i] > '9')
-            return malformed_error(p);
-        type->dimension = type->dimension * 10 + (digits.data[i] - '0');
-    }
-    return type->dimension >= 1 ? BASE_OK : malformed_error(p);
+    type->dimension = (uint32_t)dimension;
+    return BASE_OK;
 }
 
 /* Parses the parameters between the parentheses into arrays that double in size as needed. */
@@ -263,8 +260,7 @@ static int parse_type(struct parser *p, unsigned depth, bool frozen, const struc
         skip_blanks(p);
         const uint8_t *start = p->in.next;
         struct base_slice name = read_word(p);
-        if (name.len > PACKAGE_LEN && memcmp(name.data, package, PACKAGE_LEN) == 0)
-            name = base_slice(name.data + PACKAGE_LEN, name.len - PACKAGE_LEN);
+        base_slice_take_prefix(&name, package);
         bool freezes = base_slice_equal(name, BASE_SLICE_LIT("FrozenType"));
         if (!freezes && !base_slice_equal(name, BASE_SLICE_LIT("ReversedType"))) {
             BASE_TRY(parse_class(p, start, name, depth, frozen, out));

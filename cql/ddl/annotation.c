@@ -51,14 +51,6 @@ static const struct base_slice *find_text(const struct cql_statement *s,
     return NULL;
 }
 
-static size_t count_characters(struct base_slice text)
-{
-    size_t count = 0;
-    for (size_t i = 0; i < text.len; i++)
-        count += (text.data[i] & 0xC0) != 0x80;
-    return count;
-}
-
 /* Sets `text` in the definition of `c`, which an analysis must have allocated. Returns whether the
  * definition has changed. */
 static bool replace_text(const struct cql_statement *s, struct model_change *c,
@@ -69,7 +61,7 @@ static bool replace_text(const struct cql_statement *s, struct model_change *c,
     *(struct base_slice *)(uintptr_t)text = get_new_text(s);
     if (table && text == &table->options.comment) {
         /* Cassandra 6 also describes a comment that is too long for the statement. */
-        const bool is_repeatable = text->len && count_characters(*text) <= COMMENT_CHARS_MAX;
+        const bool is_repeatable = text->len && base_utf8_count(*text) <= COMMENT_CHARS_MAX;
         differs |= table->options.has_comment_statement != is_repeatable;
         table->options.has_comment_statement = is_repeatable;
     }
@@ -173,7 +165,7 @@ static int check_length(struct cqli_analysis *a)
 {
     const struct cql_statement *s = a->statement;
     const size_t limit = s->kind == CQL_COMMENT ? COMMENT_CHARS_MAX : LABEL_CHARS_MAX;
-    const size_t count = count_characters(get_new_text(s));
+    const size_t count = base_utf8_count(get_new_text(s));
     if (s->annotation.text && count == 0)
         return base_err_set(a->err, BASE_E_INVALID,
                             "Cannot set %s to empty string; use IS NULL to remove it", get_noun(s));

@@ -70,10 +70,9 @@ static int compare_named(const void *a, const void *b)
 {
     struct base_slice x = ((const struct named *)a)->name, y = ((const struct named *)b)->name;
     for (size_t i = 0; i < x.len && i < y.len; i++) {
-        int cx = x.data[i] >= 'A' && x.data[i] <= 'Z' ? x.data[i] + 32 : x.data[i];
-        int cy = y.data[i] >= 'A' && y.data[i] <= 'Z' ? y.data[i] + 32 : y.data[i];
-        if (cx != cy)
-            return cx - cy;
+        const int order = base_to_lower(x.data[i]) - base_to_lower(y.data[i]);
+        if (order)
+            return order;
     }
     if (x.len != y.len)
         return x.len < y.len ? -1 : 1;
@@ -393,10 +392,8 @@ static int describe_keyspace(struct describe *d)
 static int describe_cluster(struct describe *d,
                             const struct cql_describe_cluster_info *cluster_info)
 {
-    struct base_slice snitch = base_slice_str(cluster_info->snitch),
-                      package = BASE_SLICE_LIT("org.apache.cassandra.locator.");
-    if (snitch.len > package.len && memcmp(snitch.data, package.data, package.len) == 0)
-        snitch = base_slice(snitch.data + package.len, snitch.len - package.len);
+    struct base_slice snitch = base_slice_str(cluster_info->snitch);
+    base_slice_take_prefix(&snitch, "org.apache.cassandra.locator.");
     d->out->row_count++;
     BASE_TRY(put_cell(d, base_buf_put_str(&d->text, cluster_info->cluster_name)));
     BASE_TRY(put_cell(d, base_buf_put_str(&d->text, "Murmur3Partitioner")));

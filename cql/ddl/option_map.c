@@ -12,18 +12,11 @@ int cqli_no_memory(struct cqli_analysis *a)
 
 bool cqli_slice_to_i64(struct base_slice text, int64_t *out)
 {
-    bool negative = text.len && text.data[0] == '-';
-    uint64_t value = 0;
-    if (text.len == (size_t)negative)
+    const bool is_negative = base_slice_take_prefix(&text, "-");
+    uint64_t value;
+    if (!base_parse_u64(text, INT64_MAX, &value))
         return false;
-    for (size_t i = negative; i < text.len; i++) {
-        unsigned digit = text.data[i] - (unsigned)'0';
-        if (digit > 9 || value > (uint64_t)INT64_MAX / 10 ||
-            value * 10 + digit > (uint64_t)INT64_MAX)
-            return false;
-        value = value * 10 + digit;
-    }
-    *out = negative ? -(int64_t)value : (int64_t)value;
+    *out = is_negative ? -(int64_t)value : (int64_t)value;
     return true;
 }
 

@@ -94,7 +94,7 @@ static int put_type(const char *before, struct base_slice type, const char *afte
         quoted = quoted != (c == '"');
         if (!quoted && c <= ' ')
             continue;
-        base_buf_add_u8(out, !quoted && c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c);
+        base_buf_add_u8(out, quoted ? c : base_to_lower(c));
         if (!quoted && c == ',')
             base_buf_add_u8(out, ' ');
     }

@@ -73,14 +73,6 @@ static size_t utf8_char_len(const uint8_t *p, const uint8_t *end)
     return n;
 }
 
-static int64_t utf8_char_count(struct base_slice text)
-{
-    int64_t n = 0;
-    for (size_t i = 0; i < text.len; n++)
-        i += utf8_char_len(text.data + i, text.data + text.len);
-    return n;
-}
-
 static int64_t int_or_zero(const struct cql_value *value)
 {
     return value->state == CQL_VALUE_SET && value->bytes.len == 4
@@ -101,15 +93,15 @@ static int run_partial(const struct cqli_expr *call, const struct cql_value *arg
 
     if (call->item_count > 3 && args[3].state == CQL_VALUE_SET)
         padding = args[3].bytes;
-    if (utf8_char_count(padding) != 1)
+    if (base_utf8_count(padding) != 1)
         return base_err_set(eval->err, BASE_E_INVALID,
                             "The padding argument for function system.%s should be "
                             "single-character, but '%.*s' has %lld characters.",
                             call->function->name, padding.len > 100 ? 100 : (int)padding.len,
-                            (const char *)padding.data, (long long)utf8_char_count(padding));
+                            (const char *)padding.data, (long long)base_utf8_count(padding));
 
     const int64_t begin = int_or_zero(&args[1]),
-                  end = utf8_char_count(text) - 1 - int_or_zero(&args[2]);
+                  end = (int64_t)base_utf8_count(text) - 1 - int_or_zero(&args[2]);
     base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
     int rc = BASE_OK;
     int64_t at = 0;

@@ -18,8 +18,7 @@ static int decode_column_name(struct cqli_update *u, const struct base_json_toke
         return BASE_OK;
     }
     for (size_t i = 0; i < name.len; i++)
-        if (name.data[i] >= 'A' && name.data[i] <= 'Z')
-            name.data[i] = (uint8_t)(name.data[i] + 32);
+        name.data[i] = base_to_lower(name.data[i]);
     return BASE_OK;
 }
 

@@ -82,7 +82,7 @@ struct base_slice cqli_identifier(struct cqli_parse *p, struct cqli_token token)
     uint8_t *out = cqli_zalloc(p, token.len);
     for (size_t i = 0; out && i < token.len; i++) {
         uint8_t c = token.start[i];
-        out[i] = c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
+        out[i] = base_to_lower(c);
     }
     return base_slice(out, out ? token.len : 0);
 }

@@ -73,7 +73,7 @@ static struct base_slice get_name(struct base_slice token, uint8_t buffer[NAME_L
 
     size_t len = 0;
     for (; len < token.len && len < NAME_LEN_MAX; len++)
-        buffer[len] = token.data[len] | (token.data[len] >= 'A' && token.data[len] <= 'Z' ? 32 : 0);
+        buffer[len] = base_to_lower(token.data[len]);
     return base_slice(buffer, len);
 }
 

@@ -138,8 +138,6 @@ struct admini_loss {
     "; also quorum writes that only some survivors have, because a range movement or an "          \
     "upgrade is unfinished (to keep those, stop the clients first, and once the ranges have "      \
     "moved, run `ringlet repair -full` on every node before any other step)"
-/* Returns true if `host_id` is one of the `count` ids in `hosts`. */
-bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id);
 /* Appends a line, which begins with a newline, for each keyspace whose replication factor follows
  * the size of the cluster and falls without the `lost` members. system_auth counts only if the node
  * requires authentication. call->cluster must have a ring. */

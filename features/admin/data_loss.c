@@ -6,14 +6,6 @@
 #include "model/schema/schema.h"
 #include "ring/members.h"
 
-bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id)
-{
-    for (size_t i = 0; i < count; i++)
-        if (base_uuid_equal(hosts[i], host_id))
-            return true;
-    return false;
-}
-
 /* Returns true if only the lost members may have a write that a majority of `replicas` has
  * acknowledged. If `dc` is not NULL, only the replicas in that data centre count. */
 static bool loses_quorum(const struct admini_snapshot *cluster, const struct ring_set *replicas,
@@ -28,7 +20,7 @@ static bool loses_quorum(const struct admini_snapshot *cluster, const struct rin
         if (dc && !base_slice_equal(m->dc, *dc))
             continue;
         count++;
-        if (admini_hosts_contain(lost, lost_count, m->host_id))
+        if (base_uuids_contain(lost, lost_count, m->host_id))
             has_loss = true;
         else
             intact += !(m->info.degraded & BASE_DEGRADED_INCOMPLETE);
@@ -64,14 +56,14 @@ struct admini_loss admini_estimate_loss(const struct admini_snapshot *cluster,
     bool counts_losses = true;
     for (const struct ring_member *m = ring->members; m < ring->members + ring->member_count; m++)
         counts_losses &= m->version >= repl_features[REPL_FEATURE_LOSS_COUNTS].version || m->gone ||
-                         admini_hosts_contain(lost, lost_count, m->host_id);
+                         base_uuids_contain(lost, lost_count, m->host_id);
 
     for (size_t i = 0; i < placement->range_count; i++) {
         const struct ring_range *range = &placement->ranges[i];
         unsigned lost_replicas = 0, replica_count = range->read.count;
         for (unsigned k = 0; k < replica_count; k++)
-            lost_replicas += admini_hosts_contain(lost, lost_count,
-                                                  ring->members[range->read.members[k]].host_id);
+            lost_replicas +=
+                base_uuids_contain(lost, lost_count, ring->members[range->read.members[k]].host_id);
 
         /* A range is lost if all of its replicas are. */
         if (replica_count && lost_replicas == replica_count)

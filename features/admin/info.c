@@ -168,12 +168,10 @@ int admini_invalidaterowcache(struct admini_call *call)
 /* The arguments are in the order of enum lsm_cache. Nothing changes unless all are valid. */
 int admini_setcachecapacity(struct admini_call *call)
 {
-    unsigned long long mib[LSM_CACHE_COUNT];
+    uint64_t mib[LSM_CACHE_COUNT];
     for (size_t i = 0; i < LSM_CACHE_COUNT; i++) {
         const char *text = call->args[i];
-        char *end;
-        mib[i] = strtoull(text, &end, 10);
-        if (text[0] < '0' || text[0] > '9' || *end || mib[i] > CACHE_MIB_MAX)
+        if (!base_parse_u64(base_slice_str(text), CACHE_MIB_MAX, &mib[i]))
             return base_err_set(call->err, BASE_E_SYNTAX,
                                 "invalid capacity \"%s\": expected a number of MiB from 0 to %d",
                                 text, CACHE_MIB_MAX);

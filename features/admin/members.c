@@ -62,7 +62,7 @@ static unsigned count_remaining(const struct ring_state *ring,
                                             BASE_SLICE_LIT("SimpleStrategy"));
     unsigned count = 0;
     for (const struct ring_member *m = ring->members; m < ring->members + ring->member_count; m++)
-        count += m->token_count && !admini_hosts_contain(lost, lost_count, m->host_id) &&
+        count += m->token_count && !base_uuids_contain(lost, lost_count, m->host_id) &&
                  (is_simple || base_slice_equal(m->dc, dc));
     return count;
 }

@@ -51,8 +51,8 @@ static int put_result(struct admini_call *call, const struct repl_quorum_recover
         base_json_open_array(&call->json, lost ? "lost" : "living");
         for (size_t i = 0; i < call->cluster.member_count; i++) {
             const struct admini_member *m = &call->cluster.members[i];
-            if (admini_hosts_contain(quorum_recovery->lost, quorum_recovery->lost_count,
-                                     m->host_id) != lost)
+            if (base_uuids_contain(quorum_recovery->lost, quorum_recovery->lost_count,
+                                   m->host_id) != lost)
                 continue;
             base_json_open_object(&call->json, NULL);
             admini_put_slice(call, "address", m->address);

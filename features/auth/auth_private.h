@@ -59,8 +59,6 @@ struct authi_state;
 void authi_hash_cancel_queued(struct authi_state *auth);
 /* Returns true if `text` has the form of a bcrypt hash ("$2a$10$…") with a supported cost. */
 bool authi_hash_is_valid(struct base_slice text);
-/* Compares two strings in a time that does not depend on where they differ. */
-bool authi_equal_in_constant_time(const char *a, const char *b);
 /* Returns the cost of a valid hash. */
 int authi_hash_get_cost(struct base_slice text);
 

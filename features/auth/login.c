@@ -95,7 +95,7 @@ static bool is_valid_ticket(const struct login_op *op, const char ticket[CQL_TIC
     const uint64_t expires_s = strtoull(expected, NULL, 16);
 
     return expires_s > get_now_s(op) && make_ticket(op, expires_s, expected) &&
-           authi_equal_in_constant_time(expected, ticket);
+           base_slice_equal_in_constant_time(base_slice_str(expected), base_slice_str(ticket));
 }
 
 static char *get_remembered_ticket(const struct login_op *op)

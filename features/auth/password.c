@@ -47,17 +47,6 @@ bool authi_hash_is_valid(struct base_slice text)
     return true;
 }
 
-bool authi_equal_in_constant_time(const char *a, const char *b)
-{
-    size_t len = strlen(a);
-    unsigned differ = 0;
-    if (strlen(b) != len)
-        return false;
-    for (size_t i = 0; i < len; i++)
-        differ |= (unsigned)(a[i] ^ b[i]);
-    return !differ;
-}
-
 /* Runs bcrypt on the calling thread, to create a new hash or to verify the password, and stores the
  * result in `hash`. `data` must be zeroed. */
 static int compute_hash(struct authi_hash *hash, struct crypt_data *data)
@@ -70,7 +59,8 @@ static int compute_hash(struct authi_hash *hash, struct crypt_data *data)
         /* DUMMY is a valid hash, so the full computation has run. */
         BASE_ASSERT(is_stored || (out && out[0] != '*'));
         hash->matches =
-            out && out[0] != '*' && is_stored && authi_equal_in_constant_time(out, hash->stored);
+            out && out[0] != '*' && is_stored &&
+            base_slice_equal_in_constant_time(base_slice_str(out), base_slice_str(hash->stored));
         return BASE_OK;
     }
 

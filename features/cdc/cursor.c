@@ -1,6 +1,7 @@
 /* Cursors of change feeds (cursor.h). README.md specifies the encoding. */
 #include "features/cdc/cursor.h"
 
+#include "base/base64.h"
 #include "base/checksum.h"
 
 enum {
@@ -10,8 +11,6 @@ enum {
     CHECKSUM_LEN = 4,
     BYTES_MAX = 256 + 32 * CDCI_CURSOR_LOGS_MAX,
 };
-
-static const char alphabet[64] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 void cdci_cursor_fini(struct cdci_cursor *cursor)
 {
@@ -104,49 +103,17 @@ static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, st
     return base_buf_put_le32(out, (uint32_t)base_checksum(out->data, out->len));
 }
 
-static int put_base64(struct base_slice bytes, struct base_buf *out)
-{
-    BASE_TRY(base_buf_reserve(out, (bytes.len * 8 + 5) / 6));
-    uint32_t bits = 0;
-    unsigned count = 0;
-    for (size_t i = 0; i < bytes.len; i++) {
-        bits = (bits & 0xff) << 8 | bytes.data[i];
-        for (count += 8; count >= 6; count -= 6)
-            out->data[out->len++] = (uint8_t)alphabet[bits >> (count - 6) & 63];
-    }
-    if (count)
-        out->data[out->len++] = (uint8_t)alphabet[bits << (6 - count) & 63];
-    return BASE_OK;
-}
-
 int cdci_cursor_encode(const struct cdci_cursor *cursor, struct base_uuid table_id,
                        struct base_buf *out)
 {
     BASE_AUTO_BUF(bytes, BYTES_MAX);
     BASE_TRY(put_fields(cursor, table_id, &bytes));
-    return put_base64(base_buf_view(&bytes), out);
+    BASE_TRY(base_buf_reserve(out, BASE_BASE64_SIZE(bytes.len)));
+    out->len += base_base64_print(base_buf_view(&bytes), (char *)out->data + out->len);
+    return BASE_OK;
 }
 
 /* Decoding. These functions return INVALID for malformed input. */
-
-static int get_base64(struct base_slice text, struct base_buf *out)
-{
-    uint32_t bits = 0;
-    unsigned count = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        const char *digit = memchr(alphabet, text.data[i], sizeof alphabet);
-        if (!digit)
-            return BASE_E_INVALID;
-        bits = (bits & 0xff) << 6 | (uint32_t)(digit - alphabet);
-        if ((count += 6) < 8)
-            continue;
-        count -= 8;
-        const int rc = base_buf_put_u8(out, (uint8_t)(bits >> count));
-        if (rc != BASE_OK)
-            return rc == BASE_E_LIMIT ? BASE_E_INVALID : rc;
-    }
-    return count < 6 && !(bits & ((1u << count) - 1)) ? BASE_OK : BASE_E_INVALID;
-}
 
 static int get_fields(struct base_reader *in, struct cdci_cursor *c)
 {
@@ -220,12 +187,12 @@ int cdci_cursor_decode(struct base_slice text, struct base_uuid table_id, struct
     *out = (struct cdci_cursor){0};
     if (!text.len)
         return BASE_OK;
-    int rc = get_base64(text, &bytes);
+    int rc = base_base64_parse(text, &bytes);
     if (rc == BASE_OK)
         rc = get_cursor(base_buf_view(&bytes), table_id, out, &problem);
     if (rc == BASE_OK)
         return rc;
     cdci_cursor_fini(out);
-    return rc == BASE_E_INVALID ? base_err_set(err, rc, "the cursor %s", problem)
-                                : base_err_no_memory(err, "cursor");
+    return rc != BASE_E_NOMEM ? base_err_set(err, BASE_E_INVALID, "the cursor %s", problem)
+                              : base_err_no_memory(err, "cursor");
 }

@@ -7,6 +7,8 @@
 
 #include <stdlib.h>
 
+#include "base/container/compare.h"
+
 static int64_t min_of(int64_t a, int64_t b)
 {
     return a < b ? a : b;
@@ -76,12 +78,6 @@ struct rule {
     struct pushi_date date;
 };
 
-static int compare_times(const void *a, const void *b)
-{
-    const int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-    return (x > y) - (x < y);
-}
-
 /* Records in the calendar that a timestamp is sent as `date_us`, and returns that. */
 static int64_t note_date(struct pushi_calendar *calendar, int64_t ts_us, int64_t date_us)
 {
@@ -135,7 +131,7 @@ static int choose_dates(struct rule *rule, const struct model_row *row,
         BASE_TRY(sort_timestamp(rule, cell.ts, from_us));
 
     size_t distinct = 1;
-    qsort(rule->replaced, rule->replaced_count, sizeof *rule->replaced, compare_times);
+    qsort(rule->replaced, rule->replaced_count, sizeof *rule->replaced, base_compare_i64);
     for (size_t i = 1; i < rule->replaced_count; i++)
         if (rule->replaced[i] != rule->replaced[distinct - 1])
             rule->replaced[distinct++] = rule->replaced[i];
@@ -169,7 +165,7 @@ static int64_t choose_first_date(const struct rule *rule, int64_t ts_us)
 
     const int64_t *found =
         rule->replaced_count
-            ? bsearch(&ts_us, rule->replaced, rule->replaced_count, sizeof ts_us, compare_times)
+            ? bsearch(&ts_us, rule->replaced, rule->replaced_count, sizeof ts_us, base_compare_i64)
             : NULL;
     return found ? rule->first_us + (found - rule->replaced) : ts_us;
 }

@@ -121,12 +121,6 @@ static void end_run(struct sweep *s)
     base_buf_reset(&s->pkey);
 }
 
-static int replace_bytes(struct base_buf *buf, struct base_slice bytes)
-{
-    base_buf_reset(buf);
-    return base_buf_put_slice(buf, bytes);
-}
-
 static int visit_row(void *sweep, const struct model_live_row *row)
 {
     struct sweep *s = sweep;
@@ -137,12 +131,12 @@ static int visit_row(void *sweep, const struct model_live_row *row)
         end_run(s);
 
     if (is_freed && !s->pkey.len) {
-        BASE_TRY(replace_bytes(&s->pkey, row->pkey));
-        BASE_TRY(replace_bytes(&s->first, row->ckey));
+        BASE_TRY(base_buf_set(&s->pkey, row->pkey));
+        BASE_TRY(base_buf_set(&s->first, row->ckey));
         s->newest_us = newest_us;
     }
     if (is_freed) {
-        BASE_TRY(replace_bytes(&s->last, row->ckey));
+        BASE_TRY(base_buf_set(&s->last, row->ckey));
         s->newest_us = newest_us > s->newest_us ? newest_us : s->newest_us;
         s->freed_rows++;
     }
@@ -164,7 +158,7 @@ static int free_some_rows(struct sweep *s, struct base_err *err)
     /* Reading any row takes the lock, after which the outbox has all changes of the table. */
     BASE_TRY(node_txn_begin(d->session, err));
     d->isolation = NODE_ISOLATION_LOCK_TABLES;
-    BASE_TRY(replace_bytes(&s->first, base_buf_view(&s->position)));
+    BASE_TRY(base_buf_set(&s->first, base_buf_view(&s->position)));
     BASE_TRY(pushi_scan_table(d, &s->first, 0, ignore_row, NULL, err));
     BASE_TRY(
         pushi_read_outbox(d, NODE_OUTBOX_ENTRIES, s->filtered_end, INT64_MAX, note_entry, s, err));

@@ -54,10 +54,7 @@ struct model_sasi model_sasi_get(const struct model_index *index)
 
 static bool is_one_character(struct base_slice text)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < text.len; i++)
-        count += (text.data[i] & 0xc0) != 0x80;
-    return count == 1 && base_utf8_valid(text);
+    return base_utf8_count(text) == 1 && base_utf8_valid(text);
 }
 
 static int check_analyzer(const struct model_index *index, bool is_text, struct base_err *err)

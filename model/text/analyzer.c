@@ -252,8 +252,7 @@ static int put_ascii(unsigned analysis, struct base_slice text, struct base_buf 
     const int rc = base_buf_put_slice(out, text);
     for (size_t i = start;
          analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD) && i < out->len; i++)
-        if (out->data[i] >= 'A' && out->data[i] <= 'Z')
-            out->data[i] |= 0x20;
+        out->data[i] = base_to_lower(out->data[i]);
     return rc;
 }
 

@@ -69,7 +69,7 @@ static int parse_identifier(struct parser *p, struct base_slice *out, bool *quot
     } else {
         for (; p->at < p->text.len && modeli_is_identifier_char(p->text.data[p->at]); p->at++) {
             uint8_t c = p->text.data[p->at];
-            name[len++] = c >= 'A' && c <= 'Z' ? (uint8_t)(c + 32) : c;
+            name[len++] = base_to_lower(c);
         }
     }
 

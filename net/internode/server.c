@@ -494,12 +494,8 @@ static void handle_messages(struct net_internode *internode, struct net_http_req
  * prefix. */
 static bool strip_path_prefix(const struct net_http_request *request, struct base_slice *path)
 {
-    static const char prefix[] = "/internode/v1/";
     *path = net_http_path(request);
-    if (path->len < sizeof prefix - 1 || memcmp(path->data, prefix, sizeof prefix - 1) != 0)
-        return false;
-    *path = base_slice(path->data + sizeof prefix - 1, path->len - (sizeof prefix - 1));
-    return true;
+    return base_slice_take_prefix(path, "/internode/v1/");
 }
 
 size_t net_internode_body_limit(const struct net_internode *internode,

@@ -108,19 +108,14 @@ bool node_request_has_cluster_secret(const struct node *node,
                                      const struct net_http_request *request)
 {
     const struct node_cluster *cluster = node->cluster;
-    static const char scheme[] = "Bearer ";
     struct base_slice header = net_http_header(request, "Authorization");
-    const size_t prefix = sizeof scheme - 1;
-    if (!cluster || header.len < prefix || memcmp(header.data, scheme, prefix) != 0)
+    if (!cluster || !base_slice_take_prefix(&header, "Bearer ") || !header.len)
         return false;
+
+    const struct net_secrets *known = &cluster->secrets.known;
     bool matches_any = false;
-    for (size_t i = 0; i < NET_SECRETS; i++) {
-        const size_t len = cluster->secrets.known.len[i];
-        const bool is_same_length = len && header.len == prefix + len;
-        unsigned differ = 0; /* constant-time comparison */
-        for (size_t k = 0; is_same_length && k < len; k++)
-            differ |= (unsigned)(header.data[prefix + k] ^ cluster->secrets.known.text[i][k]);
-        matches_any |= is_same_length && !differ;
-    }
+    for (size_t i = 0; i < NET_SECRETS; i++)
+        matches_any |=
+            base_slice_equal_in_constant_time(header, base_slice(known->text[i], known->len[i]));
     return matches_any;
 }

@@ -49,13 +49,9 @@ static bool contains(struct base_slice text, char c)
 /* Removes a known scheme from the start of `text` and returns it; returns NULL if there is none. */
 static const struct scheme *cut_scheme(struct base_slice *text)
 {
-    for (size_t i = 0; i < BASE_COUNT(schemes); i++) {
-        const size_t len = strlen(schemes[i].prefix);
-        if (text->len >= len && memcmp(text->data, schemes[i].prefix, len) == 0) {
-            *text = base_slice(text->data + len, text->len - len);
+    for (size_t i = 0; i < BASE_COUNT(schemes); i++)
+        if (base_slice_take_prefix(text, schemes[i].prefix))
             return &schemes[i];
-        }
-    }
     return NULL;
 }
 
@@ -144,14 +140,10 @@ static int parse_authority(struct node_location *out, const struct scheme *schem
 
 static bool parse_number(struct base_slice text, unsigned min, unsigned max, unsigned *out)
 {
-    unsigned n = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9' || n > max)
-            return false;
-        n = n * 10 + (unsigned)(text.data[i] - '0');
-    }
-    *out = n;
-    return text.len && n >= min && n <= max;
+    uint64_t n;
+    const bool is_valid = base_parse_u64(text, max, &n) && n >= min;
+    *out = (unsigned)n;
+    return is_valid;
 }
 
 /* Applies one NAME=VALUE of the URL's query. Returns false if the name is unknown or the value is

@@ -45,13 +45,9 @@ static const struct unit duration_units[] = {
 static bool parse_units(const char *text, const struct unit *units, const char *suffix,
                         uint64_t *out)
 {
-    uint64_t n = 0;
-    const char *at = text;
-    for (; *at >= '0' && *at <= '9'; at++)
-        if (__builtin_mul_overflow(n, 10u, &n) ||
-            __builtin_add_overflow(n, (uint64_t)(*at - '0'), &n))
-            return false;
-    if (at == text)
+    uint64_t n;
+    const char *at = text + strspn(text, "0123456789");
+    if (!base_parse_u64(base_slice(text, (size_t)(at - text)), UINT64_MAX, &n))
         return false;
 
     if (n == 0 && *at == 0) {

@@ -40,12 +40,8 @@ static struct node_cql_name fold_name(const char *sql_name, size_t len_max)
 {
     struct node_cql_name name = {{0}};
     for (size_t i = 0; i < len_max && sql_name[i]; i++) {
-        const char c = sql_name[i];
-        name.text[i] = c;
-        if (c >= 'A' && c <= 'Z')
-            name.text[i] = (char)(c - 'A' + 'a');
-        else if (!model_short_name_valid(base_slice(&sql_name[i], 1)))
-            name.text[i] = '_';
+        const uint8_t c = base_to_lower((uint8_t)sql_name[i]);
+        name.text[i] = model_short_name_valid(base_slice(&c, 1)) ? (char)c : '_';
     }
     return name;
 }

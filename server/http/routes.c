@@ -122,19 +122,13 @@ static void respond_with_history(struct serveri_call *call)
 
 /* Handlers on a worker thread. */
 
-static bool parse_number(const char *text, uint64_t max, uint64_t *out)
-{
-    char *end;
-    *out = strtoull(text, &end, 10);
-    return text[0] >= '0' && text[0] <= '9' && !*end && *out <= max;
-}
-
 /* Handles POST checkpoint-file?args=ID,PATH,OFFSET,LENGTH, from which backups are copied. */
 static int read_checkpoint_file(struct serveri_call *call)
 {
     uint64_t offset, len;
-    if (call->arg_count != 4 || !parse_number(call->args[2], INT64_MAX / 2, &offset) ||
-        !parse_number(call->args[3], PIECE_SIZE_MAX, &len))
+    if (call->arg_count != 4 ||
+        !base_parse_u64(base_slice_str(call->args[2]), INT64_MAX / 2, &offset) ||
+        !base_parse_u64(base_slice_str(call->args[3]), PIECE_SIZE_MAX, &len))
         return base_err_set(&call->err, BASE_E_SYNTAX,
                             "expected args=ID,PATH,OFFSET,LENGTH with a length of at most %d",
                             PIECE_SIZE_MAX);
@@ -148,10 +142,10 @@ static int read_checkpoint_log(struct serveri_call *call)
     uint64_t position, check, upto, needed;
     const bool knows_gains = call->arg_count == 5 && strcmp(call->args[4], "gains") == 0;
     if (call->arg_count != 4u + knows_gains ||
-        !parse_number(call->args[0], UINT64_MAX, &position) ||
-        !parse_number(call->args[1], UINT64_MAX, &check) ||
-        !parse_number(call->args[2], UINT64_MAX, &upto) ||
-        !parse_number(call->args[3], UINT64_MAX, &needed))
+        !base_parse_u64(base_slice_str(call->args[0]), UINT64_MAX, &position) ||
+        !base_parse_u64(base_slice_str(call->args[1]), UINT64_MAX, &check) ||
+        !base_parse_u64(base_slice_str(call->args[2]), UINT64_MAX, &upto) ||
+        !base_parse_u64(base_slice_str(call->args[3]), UINT64_MAX, &needed))
         return base_err_set(&call->err, BASE_E_SYNTAX, "expected args=POSITION,CHECK,UPTO,NEEDED");
 
     return backup_checkpoint_read_log(call->node, position, check, upto, needed, knows_gains,

@@ -182,8 +182,8 @@ static bool is_prefix_range(const struct planner *p, int i)
         return false;
 
     for (size_t k = 0; k < lo.len; k++) {
-        const int step = folds ? vtabi_fold_case(hi.data[k]) - vtabi_fold_case(lo.data[k])
-                               : hi.data[k] - lo.data[k];
+        const int step =
+            folds ? base_to_lower(hi.data[k]) - base_to_lower(lo.data[k]) : hi.data[k] - lo.data[k];
         if (lo.data[k] == 0 || step != (k + 1 == lo.len))
             return false;
     }

@@ -4,11 +4,6 @@
 
 #include "vtab/plan/plan.h"
 
-/* Returns a byte as the NOCASE collation compares it. */
-static inline uint8_t vtabi_fold_case(uint8_t c)
-{
-    return c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
-}
 /* Returns true if the type has signed zeros, so that one equality may match two keys. */
 static inline bool vtabi_has_signed_zeros(const struct model_type *type)
 {

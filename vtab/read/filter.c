@@ -282,7 +282,7 @@ static int push_down_prefix(struct vtabi_filter *filter, const struct model_inde
 
     uint8_t *lo = filter->values.data, *hi = filter->list.data;
     for (size_t i = 0; i < prefix.len; i++) {
-        hi[i] = vtabi_fold_case(hi[i]);
+        hi[i] = base_to_lower(hi[i]);
         if (lo[i] >= 'a' && lo[i] <= 'z')
             lo[i] -= 'a' - 'A';
     }

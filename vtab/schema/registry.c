@@ -19,17 +19,6 @@ SQLITE_EXTENSION_INIT3
 /* The `node` of a detached table's record. Its state is 'dropped', which release 0.3.0 accepts. */
 #define DETACHED "(detached)"
 
-struct id_text {
-    char text[37];
-};
-
-static struct id_text format_id(struct base_uuid id)
-{
-    struct id_text out;
-    base_uuid_print(id, out.text);
-    return out;
-}
-
 const struct vtabi_record *vtabi_records_find_id(const struct vtabi_records *records,
                                                  struct base_uuid id)
 {
@@ -158,7 +147,7 @@ int vtabi_registry_put(sqlite3 *db, const char *schema, struct base_uuid id, con
         rc = vtabi_exec(db, err, "CREATE TABLE \"%w\"." REGISTRY_DEFINITION, schema);
     if (rc == BASE_OK)
         rc = vtabi_exec(db, err, "REPLACE INTO \"%w\"." REGISTRY " VALUES(%Q, %Q, %Q, '%.*q')",
-                        schema, format_id(id).text, name, is_dropped ? "dropped" : "live",
+                        schema, base_uuid_text(id).text, name, is_dropped ? "dropped" : "live",
                         (int)node_spec.len, node_spec.len ? (const char *)node_spec.data : "");
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "record table %s in " REGISTRY, name);
 }
@@ -177,7 +166,7 @@ int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_uuid id,
                          struct base_slice node_spec, struct base_err *err)
 {
     return vtabi_exec(db, err, "DELETE FROM \"%w\"." REGISTRY " WHERE id = %Q AND node = '%.*q'",
-                      schema, format_id(id).text, (int)node_spec.len,
+                      schema, base_uuid_text(id).text, (int)node_spec.len,
                       node_spec.len ? (const char *)node_spec.data : "");
 }
 
@@ -197,7 +186,7 @@ int vtabi_registry_put_detached(sqlite3 *db, const char *schema, struct base_sli
     return vtabi_exec(db, err,
                       "DELETE FROM \"%w\"." REGISTRY " WHERE id IN (SELECT id FROM \"%w\"." REGISTRY
                       " WHERE node = '" DETACHED "' AND id <> %Q LIMIT -1 OFFSET %d)",
-                      schema, schema, format_id(id).text, DETACHED_MAX);
+                      schema, schema, base_uuid_text(id).text, DETACHED_MAX);
 }
 
 int vtabi_registry_put_notice(sqlite3 *db, const char *schema, struct base_err *err)

@@ -94,7 +94,7 @@ static bool is_lmdb_lock_file(const struct file_sample *s)
 
 static bool is_current_manifest_file(const struct file_sample *s)
 {
-    return s->head.len >= 9 && memcmp(s->head.data, "MANIFEST-", 9) == 0;
+    return base_slice_starts_with(s->head, "MANIFEST-");
 }
 
 /* Returns true if the head, ignoring a final newline, is not empty and has only `characters`. */

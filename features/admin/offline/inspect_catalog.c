@@ -247,17 +247,12 @@ static int print_log_entry(struct admini_inspect *in, uint64_t epoch, struct bas
 
 /* Key-value pairs. */
 
-static bool begins_with(struct base_slice key, const char *prefix)
-{
-    return key.len >= strlen(prefix) && memcmp(key.data, prefix, strlen(prefix)) == 0;
-}
-
 /* Prints a value that has no decoder here: as an integer if it has 4 or 8 bytes, otherwise as
  * hex. */
 static int print_raw_pair(struct admini_inspect *in, struct base_slice key, struct base_slice value)
 {
     struct admini_line *line = &in->rows.line;
-    admini_line_begin(line, begins_with(key, "local/") ? "local" : "entry");
+    admini_line_begin(line, base_slice_starts_with(key, "local/") ? "local" : "entry");
     admini_line_text(line, "key", key);
     if (value.len == 8)
         admini_line_i64(line, "value", (int64_t)base_get_le64(value.data));
@@ -279,7 +274,7 @@ static int print_pair(void *ctx, struct base_slice key, struct base_slice value)
     snprintf(where, sizeof where, "key %.*s", key.len < 40 ? (int)key.len : 40,
              (const char *)key.data);
 
-    if (begins_with(key, "log/") && key.len == 12) {
+    if (base_slice_starts_with(key, "log/") && key.len == 12) {
         uint64_t epoch = base_get_be64(key.data + 4);
         snprintf(where, sizeof where, "key log/%llu", (unsigned long long)epoch);
         rc = print_log_entry(in, epoch, value);

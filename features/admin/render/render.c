@@ -87,22 +87,14 @@ void admini_put_scalar(struct admini_renderer *l, struct base_slice value)
                                            : base_buf_put_slice(l->out, value);
 }
 
-/* Returns the number of UTF-8 characters, not bytes, since names may be in any script. */
-static size_t count_characters(const uint8_t *text, size_t len)
-{
-    size_t width = 0;
-    for (size_t i = 0; i < len; i++)
-        width += (text[i] & 0xc0) != 0x80;
-    return width;
-}
-
 void admini_put_column(struct admini_renderer *l, size_t width, struct base_slice value)
 {
     size_t start = l->out->len;
     admini_put_scalar(l, value);
     if (l->rc != BASE_OK || width == 0)
         return;
-    for (size_t n = count_characters(l->out->data + start, l->out->len - start); n < width; n++)
+    for (size_t n = base_utf8_count(base_slice(l->out->data + start, l->out->len - start));
+         n < width; n++)
         admini_put(l, " ");
 }
 

@@ -94,11 +94,6 @@ void auth_log_client_line(struct node *node, const struct auth_audit_client *cli
     append_if_wanted(auth_audit_get(node), &record);
 }
 
-static bool starts_with(struct base_slice text, const char *prefix)
-{
-    return text.len >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
-}
-
 static struct authi_audit_record describe_command(const struct auth_audit_command *command)
 {
     struct authi_audit_record record = {.client = &command->client, .category = NODE_AUDIT_OTHER};
@@ -108,8 +103,8 @@ static struct authi_audit_record describe_command(const struct auth_audit_comman
     case AUTH_AUDIT_NODETOOL:
         record.type = "NODETOOL";
         /* No filter hides who changed the log itself. */
-        record.is_unfiltered = starts_with(command->text, "enableauditlog") ||
-                               starts_with(command->text, "disableauditlog");
+        record.is_unfiltered = base_slice_starts_with(command->text, "enableauditlog") ||
+                               base_slice_starts_with(command->text, "disableauditlog");
         break;
 
     case AUTH_AUDIT_BACKUP:

@@ -63,16 +63,6 @@ static struct base_slice *find_role(const struct node_rows *roles, struct base_s
     return NULL;
 }
 
-/* Removes `prefix` from *text, and returns false if it does not begin with that. */
-static bool take_prefix(struct base_slice *text, const char *prefix)
-{
-    const size_t len = strlen(prefix);
-    if (text->len < len || memcmp(text->data, prefix, len) != 0)
-        return false;
-    *text = base_slice(text->data + len, text->len - len);
-    return true;
-}
-
 static bool is_true(struct base_slice value)
 {
     return value.len && value.data[0];
@@ -82,7 +72,8 @@ static bool is_true(struct base_slice value)
  * equivalent for passwords in UTF-8, and Cassandra accepts only the first. */
 static bool take_variant(struct base_slice *hash)
 {
-    return take_prefix(hash, "$2a$") || take_prefix(hash, "$2b$") || take_prefix(hash, "$2y$");
+    return base_slice_take_prefix(hash, "$2a$") || base_slice_take_prefix(hash, "$2b$") ||
+           base_slice_take_prefix(hash, "$2y$");
 }
 
 static int omit_role(struct role_copy *c, struct base_slice *role, const char *reason)
@@ -169,14 +160,15 @@ static bool put_resource(struct role_copy *c, struct base_slice text)
         base_slice_equal(text, BASE_SLICE_LIT("<all roles"))) {
         base_buf_add_slice(&c->text, base_slice(text.data + 1, text.len - 1));
         return true;
-    } else if (take_prefix(&text, "<role ")) {
+    } else if (base_slice_take_prefix(&text, "<role ")) {
         put_name(c, "ROLE ", text);
         return find_role(&c->source, text);
-    } else if (take_prefix(&text, "<keyspace ")) {
+    } else if (base_slice_take_prefix(&text, "<keyspace ")) {
         put_name(c, "KEYSPACE ", text);
-    } else if (take_prefix(&text, "<all tables in ")) {
+    } else if (base_slice_take_prefix(&text, "<all tables in ")) {
         put_name(c, "ALL TABLES IN KEYSPACE ", text);
-    } else if (take_prefix(&text, "<table ") && (dot = memchr(text.data, '.', text.len))) {
+    } else if (base_slice_take_prefix(&text, "<table ") &&
+               (dot = memchr(text.data, '.', text.len))) {
         table = base_slice(dot + 1, text.len - (size_t)(dot + 1 - text.data));
         text.len -= table.len + 1;
         put_name(c, "TABLE ", text);
@@ -192,7 +184,7 @@ static bool put_resource(struct role_copy *c, struct base_slice text)
 static int copy_grant(struct role_copy *c, const struct base_slice *row)
 {
     struct base_slice limit = row[3];
-    const bool is_limited = take_prefix(&limit, "MODIFY WHERE ");
+    const bool is_limited = base_slice_take_prefix(&limit, "MODIFY WHERE ");
     const unsigned permission = is_limited ? CQL_PERMISSION_MODIFY : cql_permission_find(row[3]);
 
     base_buf_addf(&c->text, "GRANT %s ON ", permission ? cql_permission_get_name(permission) : "");

@@ -30,11 +30,6 @@ int backupi_report_missing(const char *id, struct base_err *err)
                         "backup %.64s does not exist; see `ringlet backup list`", id);
 }
 
-static bool has_prefix(const char *key, const char *prefix)
-{
-    return strncmp(key, prefix, strlen(prefix)) == 0;
-}
-
 /* Returns whether a valid ID is that of a point, and if so sets `base_id`. */
 static bool parse_point_id(const char *id, char base_id[BACKUP_ID_SIZE])
 {
@@ -85,7 +80,7 @@ void backupi_get_file_key(const struct backup_set *backup, const struct backup_n
     char host_id[37];
     base_uuid_print(node->host_id, host_id);
 
-    if (has_prefix(file->path, BACKUP_LOGS_PREFIX))
+    if (base_slice_starts_with(base_slice_str(file->path), BACKUP_LOGS_PREFIX))
         backupi_get_log_key(node->host_id, file->path, key);
     else
         snprintf(key, BACKUPI_KEY_SIZE, BACKUPI_FILES_PREFIX "%s/%s.%" PRIu64 ".%s%s%s", host_id,
@@ -273,11 +268,13 @@ static int stop_at_own_object(void *ctx, const struct backup_object_info *info)
     char id[BACKUP_ID_SIZE];
     const char *key = info->key;
     (void)ctx;
-    if (has_prefix(key, BACKUPI_MANIFESTS_PREFIX))
+    if (base_slice_starts_with(base_slice_str(key), BACKUPI_MANIFESTS_PREFIX))
         return backupi_parse_manifest_key(key, id) ? BASE_E_EXISTS : BASE_OK;
-    if (has_prefix(key, BACKUPI_FILES_PREFIX))
+    if (base_slice_starts_with(base_slice_str(key), BACKUPI_FILES_PREFIX))
         return backupi_is_file_key(key) ? BASE_E_EXISTS : BASE_OK;
-    return has_prefix(key, BACKUPI_LOCKS_PREFIX "create.") ? BASE_E_EXISTS : BASE_OK;
+    return base_slice_starts_with(base_slice_str(key), BACKUPI_LOCKS_PREFIX "create.")
+               ? BASE_E_EXISTS
+               : BASE_OK;
 }
 
 int backup_check_repository(struct backup_objects *store, struct base_err *err)

@@ -63,14 +63,6 @@ static int get_record_key(const struct listing *l, const char **key, struct base
     return BASE_OK;
 }
 
-static bool parse_size(const char *text, uint64_t *out)
-{
-    char *end;
-    errno = 0;
-    *out = strtoull(text, &end, 10);
-    return text[0] >= '0' && text[0] <= '9' && !*end && !errno;
-}
-
 /* Parses a time in UTC such as 2026-01-31T12:00:00.000Z. */
 static bool parse_time(const char *text, int64_t *out)
 {
@@ -85,7 +77,8 @@ static int visit_object(void *ctx, struct base_err *err)
     const struct listing *l = ctx;
     struct backup_object_info info;
     BASE_TRY(get_record_key(l, &info.key, err));
-    if (!parse_size(l->size, &info.size_bytes) || !parse_time(l->modified, &info.modified_s))
+    if (!base_parse_u64(base_slice_str(l->size), UINT64_MAX, &info.size_bytes) ||
+        !parse_time(l->modified, &info.modified_s))
         return base_err_set(err, BASE_E_IO, "invalid response: an object has no size or time");
     /* An invalid key may be that of a folder that a web console has created. */
     return backup_objects_is_valid_key(info.key) ? l->visit(l->ctx, &info) : BASE_OK;

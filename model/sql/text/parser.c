@@ -183,7 +183,7 @@ struct base_slice sqli_parser_unquote(struct sqli_parser *p, struct base_slice t
     }
     for (size_t i = quoted; i < token.len - quoted; i++) {
         const uint8_t c = token.data[i];
-        text[len++] = fold && !quoted && c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
+        text[len++] = fold && !quoted ? base_to_lower(c) : c;
         i += quoted && c == token.data[0] && c != '[';
     }
     text[len] = 0;

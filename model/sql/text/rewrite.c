@@ -544,7 +544,7 @@ struct sql_hash sql_definition_hash(const struct sql_definition *definition)
     for (const struct sql_element *e = definition->elements; e; e = e->next) {
         uint64_t hash = 0;
         for (size_t i = 0; e->is_stored && i < e->text.len; i++) {
-            const uint8_t c = e->text.data[i], folded = c >= 'A' && c <= 'Z' ? c | 0x20 : c;
+            const uint8_t c = e->text.data[i], folded = base_to_lower(c);
             if (!strchr(" \"`[]", c))
                 hash = base_checksum_seeded(&folded, 1, hash);
         }

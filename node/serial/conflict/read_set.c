@@ -9,14 +9,6 @@
 #include "model/type/key.h"
 #include "node/serial/conflict/conflict.h"
 
-static inline uint8_t *put_bytes(uint8_t *p, struct base_slice bytes)
-{
-    p = base_put_varint(p, bytes.len);
-    if (bytes.len)
-        memcpy(p, bytes.data, bytes.len);
-    return p + bytes.len;
-}
-
 /* Every read of a statement passes here, so the room for the entry is reserved once. */
 int nodei_read_set_append(struct base_buf *reads, struct base_uuid table_id,
                           const struct model_read *cmd, bool is_limited)
@@ -31,14 +23,14 @@ int nodei_read_set_append(struct base_buf *reads, struct base_uuid table_id,
 
     uint8_t *p = reads->data + reads->len;
     memcpy(p, table_id.bytes, sizeof table_id.bytes);
-    p = put_bytes(p + sizeof table_id.bytes, cmd ? cmd->pkey : (struct base_slice){0});
+    p = base_put_bytes(p + sizeof table_id.bytes, cmd ? cmd->pkey : (struct base_slice){0});
     if (cmd) {
         *p++ = cmd->reversed;
         p = base_put_varint(p, is_limited && cmd->row_limit != UINT64_MAX ? cmd->row_limit : 0);
         p = base_put_varint(p, slices.count);
     }
     for (size_t i = 0; i < slices.count; i++)
-        p = put_bytes(put_bytes(p, slices.ranges[i].lo), slices.ranges[i].hi);
+        p = base_put_bytes(base_put_bytes(p, slices.ranges[i].lo), slices.ranges[i].hi);
 
     reads->len = (size_t)(p - reads->data);
     return BASE_OK;

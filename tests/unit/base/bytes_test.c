@@ -2,8 +2,40 @@
  * bounds. */
 
 #include "base/arena.h"
+#include "base/base64.h"
 #include "base/bytes.h"
 #include "tests/lib/ck.h"
+
+TEST(base64_accepts_only_its_own_text)
+{
+    static const char *const valid[][2] = {
+        {"", ""}, {"f", "Zg"}, {"fo", "Zm8"}, {"foo", "Zm9v"}, {"\xfb\xff\xfe\x01", "-__-AQ"}};
+    static const char *const invalid[] = {"Z", "Zh", "Zg==", "Z g", "Zg\n", "+/8", "\xc3\xa9"};
+    char text[BASE_BASE64_SIZE(4)];
+    BASE_AUTO_BUF(bytes, 100);
+
+    for (size_t i = 0; i < BASE_COUNT(valid); i++) {
+        ck_assert_uint_eq(base_base64_print(base_slice_str(valid[i][0]), text),
+                          strlen(valid[i][1]));
+        ck_assert_str_eq(text, valid[i][1]);
+        base_buf_reset(&bytes);
+        ck_assert_int_eq(base_base64_parse(base_slice_str(text), &bytes), BASE_OK);
+        ck_assert(base_slice_equal(base_buf_view(&bytes), base_slice_str(valid[i][0])));
+    }
+    for (size_t i = 0; i < BASE_COUNT(invalid); i++)
+        ck_assert_int_eq(base_base64_parse(base_slice_str(invalid[i]), &bytes), BASE_E_INVALID);
+}
+
+TEST(decimal_numbers)
+{
+    static const char *const invalid[] = {"", "-1", "+1", " 1", "1x", "18446744073709551616"};
+    uint64_t n;
+    ck_assert(base_parse_u64(BASE_SLICE_LIT("18446744073709551615"), UINT64_MAX, &n));
+    ck_assert_uint_eq(n, UINT64_MAX);
+    ck_assert(!base_parse_u64(BASE_SLICE_LIT("10"), 9, &n));
+    for (size_t i = 0; i < BASE_COUNT(invalid); i++)
+        ck_assert(!base_parse_u64(base_slice_str(invalid[i]), UINT64_MAX, &n));
+}
 
 TEST(varint_round_trip)
 {
