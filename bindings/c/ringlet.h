@@ -17,7 +17,8 @@
  * outlive its store. Arrays may outlive their stream. A forked child may use its parent's stores,
  * but can only release its parent's streams and feeds.
  *
- * A table is named by its CQL name, [KEYSPACE.]TABLE (docs/dataframes.md). */
+ * A table is named by its CQL name, [KEYSPACE.]TABLE (docs/dataframes.md). A part without double
+ * quotes is read in lower case, and as written only if there is no such table. */
 #ifndef RINGLET_H
 #define RINGLET_H
 

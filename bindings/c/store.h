@@ -3,6 +3,7 @@
 #define BINDINGS_C_STORE_H
 
 #include "bindings/c/ringlet.h"
+#include "model/schema/schema.h"
 #include "model/schema/table.h"
 #include "node/client.h"
 
@@ -29,17 +30,12 @@ BASE_MUST int capi_check(const struct capi_operation *op, struct base_err *err);
  * It still calls capi_end(). */
 bool capi_is_inherited(const struct capi_operation *op);
 
-/* The exact CQL name of a table. It has only letters, digits and underscores. */
-struct capi_name {
-    char keyspace[MODEL_NAME_LEN_MAX + 1], table[MODEL_NAME_LEN_MAX + 1];
-};
-
 /* Finds the table that the user calls `text` in `schema`, and sets *name, which readers omit.
  * Returns NOTFOUND if there is none; *name is then the name under which to create it. Returns
  * INVALID if the text cannot name a table. */
 BASE_MUST int capi_find_table(const struct capi_operation *op, const struct model_schema *schema,
                               const char *text, const struct model_table **table,
-                              struct capi_name *name, struct base_err *err);
+                              struct model_table_name *name, struct base_err *err);
 
 /* Returns the errno value for `rc`, or 0 for BASE_OK, and copies the message to `error`, which may
  * be NULL. */

@@ -82,7 +82,7 @@ static int drop_table(struct capi_operation *op, const struct model_schema *sche
                       const char *text, struct base_err *err)
 {
     const struct model_table *table;
-    struct capi_name name;
+    struct model_table_name name;
     BASE_TRY(capi_find_table(op, schema, text, &table, &name, err));
     if (is_owned(op->node, table) && !model_table_is_dropping(table))
         return base_err_set(err, BASE_E_INVALID,

@@ -71,10 +71,7 @@ static const struct model_table *find_table(const struct model_schema *schema, c
         found = count++ ? NULL : table;
     }
 
-    const char *dot = strchr(name, '.');
-    return found || !dot ? found
-                         : model_schema_table(schema, base_slice(name, (size_t)(dot - name)),
-                                              base_slice_str(dot + 1));
+    return found ? found : model_schema_resolve_table(schema, base_slice_str(name), "", NULL);
 }
 
 /* Passes. */

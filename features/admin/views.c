@@ -14,11 +14,8 @@ static const struct model_table *find_view(struct admini_call *call)
 {
     struct base_slice keyspace = base_slice_str(call->args[0]),
                       name = base_slice_str(call->args[call->arg_count - 1]);
-    const uint8_t *dot = call->arg_count == 1 ? memchr(keyspace.data, '.', keyspace.len) : NULL;
-    if (dot) {
-        keyspace.len = (size_t)(dot - keyspace.data);
-        name = base_slice(dot + 1, name.len - keyspace.len - 1);
-    }
+    if (call->arg_count == 1 && strchr(call->args[0], '.'))
+        keyspace = base_slice_cut(&name, '.');
     const struct model_table *view = model_schema_table(call->schema, keyspace, name);
     if (view && view->view)
         return view;

@@ -2,10 +2,9 @@
  * interface of `ringlet_changes` and `ringlet cdc`, and the module's public header. Only
  * the session's thread may use a feed, and the session must outlive it.
  *
- * A table is named KEYSPACE.TABLE, or TABLE in the session's keyspace. Each part may be in double
- * quotes. Without them it is tried as written and then in lower case. The functions return NOTFOUND
- * if there is no such table, INVALID if it captures no changes, and the errors of
- * features/cdc/merge.h. */
+ * A table is named KEYSPACE.TABLE, or TABLE in the session's keyspace, by the rules of
+ * model_schema_resolve_table(). The functions return NOTFOUND if there is no such table, INVALID if
+ * it captures no changes, and the errors of features/cdc/merge.h. */
 #ifndef FEATURES_CDC_CDC_H
 #define FEATURES_CDC_CDC_H
 

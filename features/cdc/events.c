@@ -92,38 +92,6 @@ static int explain_failure(const struct cdc_events *feed, const char *operation,
 
 /* Table names. */
 
-/* Removes the double quotes around a name, or else converts it to lower case if `folds` is set. The
- * result may point into `folded`. */
-static struct base_slice normalize_name(struct base_slice name, bool folds,
-                                        uint8_t folded[MODEL_NAME_LEN_MAX])
-{
-    if (name.len >= 2 && name.data[0] == '"' && name.data[name.len - 1] == '"')
-        return base_slice(name.data + 1, name.len - 2);
-    if (!folds || name.len > MODEL_NAME_LEN_MAX)
-        return name;
-    for (size_t i = 0; i < name.len; i++)
-        folded[i] = name.data[i] >= 'A' && name.data[i] <= 'Z' ? name.data[i] | 0x20 : name.data[i];
-    return base_slice(folded, name.len);
-}
-
-static const struct model_table *look_up_table(const struct model_schema *schema,
-                                               const char *used_keyspace, struct base_slice name)
-{
-    struct base_slice keyspace =
-        base_slice_str(used_keyspace[0] ? used_keyspace : NODE_DEFAULT_KEYSPACE);
-    const struct model_table *table = NULL;
-    const uint8_t *dot = name.len ? memchr(name.data, '.', name.len) : NULL;
-    uint8_t folded[2][MODEL_NAME_LEN_MAX];
-    if (dot) {
-        keyspace = base_slice(name.data, (size_t)(dot - name.data));
-        name = base_slice(dot + 1, name.len - keyspace.len - 1);
-    }
-    for (int folds = 0; folds < 2 && !table; folds++)
-        table = model_schema_table(schema, normalize_name(keyspace, folds && dot, folded[0]),
-                                   normalize_name(name, folds, folded[1]));
-    return table;
-}
-
 /* Sets *table, and *schema to a snapshot that contains it. The caller releases the snapshot, which
  * is NULL after a failure. */
 static int find_table(struct node_session *session, struct base_slice name,
@@ -131,6 +99,7 @@ static int find_table(struct node_session *session, struct base_slice name,
                       struct base_err *err)
 {
     struct node *node = node_session_node(session);
+    const char *keyspace = node_session_keyspace(session);
     *schema = NULL;
     if (node_is_cql_only(node))
         return base_err_set(err, BASE_E_INVALID,
@@ -141,7 +110,8 @@ static int find_table(struct node_session *session, struct base_slice name,
     for (int is_forced = node_is_foreign(node); is_forced < 2; is_forced++) {
         BASE_TRY(node_refresh_schema(session, is_forced, err));
         *schema = node_schema(node);
-        *table = look_up_table(*schema, node_session_keyspace(session), name);
+        *table = model_schema_resolve_table(*schema, name,
+                                            keyspace[0] ? keyspace : NODE_DEFAULT_KEYSPACE, NULL);
         if (*table && ((*table)->options.cdc || is_forced))
             return BASE_OK;
         model_schema_release(*schema);

@@ -142,6 +142,44 @@ const struct model_table *model_schema_table(const struct model_schema *schema,
     return found ? ks->tables[i] : NULL;
 }
 
+/* Copies a name without its double quotes or, if it has none and `folds` is set, in lower case.
+ * Returns false if it is not valid in CQL. */
+static bool parse_name(struct base_slice text, bool folds, char out[MODEL_NAME_LEN_MAX + 1])
+{
+    const bool is_quoted = text.len > 2 && text.data[0] == '"' && text.data[text.len - 1] == '"';
+    if (is_quoted)
+        text = base_slice(text.data + 1, text.len - 2);
+    if (!model_name_valid(text))
+        return false;
+
+    for (size_t i = 0; i < text.len; i++)
+        out[i] = (char)(folds && !is_quoted ? base_to_lower(text.data[i]) : text.data[i]);
+    out[text.len] = 0;
+    return true;
+}
+
+const struct model_table *model_schema_resolve_table(const struct model_schema *schema,
+                                                     struct base_slice text,
+                                                     const char *default_keyspace,
+                                                     struct model_table_name *as_cql)
+{
+    const struct base_slice first = base_slice_cut(&text, '.');
+    const bool is_qualified = text.data != NULL;
+    const struct base_slice keyspace = is_qualified ? first : base_slice_str(default_keyspace);
+    const struct model_table *table = NULL;
+
+    for (int folds = 1; folds >= 0 && !table; folds--) {
+        struct model_table_name name = {0};
+        if (parse_name(keyspace, folds && is_qualified, name.keyspace) &&
+            parse_name(is_qualified ? text : first, folds, name.table))
+            table = model_schema_table(schema, base_slice_str(name.keyspace),
+                                       base_slice_str(name.table));
+        if (folds && as_cql)
+            *as_cql = name;
+    }
+    return table;
+}
+
 const struct model_table *model_schema_table_by_id(const struct model_schema *schema,
                                                    struct base_uuid id)
 {

@@ -70,6 +70,24 @@ const struct model_index *model_keyspace_find_index(const struct model_keyspace 
                                                     struct base_slice name,
                                                     const struct model_table **table);
 
+/* The exact CQL name of a table. It has only letters, digits and underscores. */
+struct model_table_name {
+    char keyspace[MODEL_NAME_LEN_MAX + 1], table[MODEL_NAME_LEN_MAX + 1];
+};
+/* Returns the table that a user calls [KEYSPACE.]TABLE, or NULL. `default_keyspace` is an exact
+ * name, or is empty if the text must have a keyspace.
+ *
+ * A part in double quotes is exact. The other parts are first read in lower case, as CQL reads
+ * them, and as written only if there is no such table. For example, app.Notes is app.notes if that
+ * exists, and otherwise app."Notes".
+ *
+ * Unless `as_cql` is NULL, it receives the first reading, whether or not that table exists. Its
+ * `table` is empty if the text is not a valid name. */
+const struct model_table *model_schema_resolve_table(const struct model_schema *schema,
+                                                     struct base_slice text,
+                                                     const char *default_keyspace,
+                                                     struct model_table_name *as_cql);
+
 /* Encode and decode a whole snapshot. Encoding appends to `out`. Decoding validates the schema and
  * gives the caller one reference, or returns CORRUPT, VERSION or NOMEM. */
 BASE_MUST int model_schema_encode(const struct model_schema *schema, struct base_buf *out);

@@ -428,19 +428,6 @@ static int timeuuid_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
-/* Returns the table named "keyspace.table", or NULL. The name is split at the first dot and both
- * parts are used as given, without unquoting or case folding. */
-static const struct model_table *find_table(const struct model_schema *schema,
-                                            struct base_slice name)
-{
-    const uint8_t *dot = name.len ? memchr(name.data, '.', name.len) : NULL;
-    if (!dot)
-        return NULL;
-    size_t at = (size_t)(dot - name.data);
-    return model_schema_table(schema, base_slice(name.data, at),
-                              base_slice(dot + 1, name.len - at - 1));
-}
-
 static int compute_token(const struct call *call, const struct model_schema *schema,
                          const struct model_table *table, int64_t *token, struct base_err *err)
 {
@@ -464,7 +451,7 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
 
     const struct base_slice name = vtabi_value_get_text(call->argv[0]);
     struct model_schema *schema = node_schema(link->node);
-    const struct model_table *table = find_table(schema, name);
+    const struct model_table *table = model_schema_resolve_table(schema, name, "", NULL);
     int rc =
         table
             ? compute_token(call, schema, table, &token, err)

@@ -29,7 +29,7 @@ int capi_check_stream(struct ArrowArrayStream *stream, int errnum, struct base_e
 
 /* The caller keeps *schema and *name until the load ends, because that borrows from them. */
 static int run(struct capi_load *load, const char *table, struct ArrowArrayStream *stream,
-               struct ArrowSchema *schema, struct capi_name *name)
+               struct ArrowSchema *schema, struct model_table_name *name)
 {
     if (!stream || !stream->release || !stream->get_schema || !stream->get_next)
         return base_err_set(load->err, BASE_E_INVALID, "the stream is missing or was released");
@@ -80,7 +80,7 @@ static int import(struct ringlet_store *store, const char *table, struct ArrowAr
     struct capi_load load = {
         .options = options ? options : &defaults, .must_create = must_create, .err = &err};
     struct ArrowSchema schema = {0};
-    struct capi_name name = {0};
+    struct model_table_name name = {0};
     table = table ? table : "";
     base_arena_init(&load.arena);
 

@@ -15,9 +15,8 @@
 /* Splits KEYSPACE[.TABLE]. The data of *table is NULL if there is no dot. */
 static struct base_slice split_name(const char *text, struct base_slice *table)
 {
-    const char *dot = strchr(text, '.');
-    *table = dot ? base_slice_str(dot + 1) : (struct base_slice){0};
-    return dot ? base_slice(text, (size_t)(dot - text)) : base_slice_str(text);
+    *table = base_slice_str(text);
+    return base_slice_cut(table, '.');
 }
 
 const struct model_table *backupi_find_outbox(const struct backupi_selection *s,

@@ -793,3 +793,37 @@ TEST(each_annotation_survives_both_encodings)
     }
     model_schema_release(schema);
 }
+
+static const char *resolve(const struct model_schema *schema, const char *text,
+                           const char *keyspace)
+{
+    const struct model_table *table = model_schema_resolve_table(schema, S(text), keyspace, NULL);
+    return table ? base_arena_strdup(&arena, table->name) : "none";
+}
+
+TEST(names_are_read_in_lower_case_first)
+{
+    static const char *const mixed[] = {"Readings", "Sensors"};
+    struct model_schema *schema = lab();
+    for (size_t i = 0; i < BASE_COUNT(mixed); i++) {
+        struct model_table *table = make_table(&arena, "lab", mixed[i], columns);
+        table->id.bytes[15] ^= (uint8_t)(1 + i);
+        const struct model_change change = make_create_table(schema, table);
+        schema = make_applied(schema, &change);
+    }
+
+    ck_assert_str_eq(resolve(schema, "lab.Readings", ""), "readings");
+    ck_assert_str_eq(resolve(schema, "LAB.\"Readings\"", ""), "Readings");
+    ck_assert_str_eq(resolve(schema, "Readings", "lab"), "readings");
+    ck_assert_str_eq(resolve(schema, "lab.Sensors", ""), "Sensors");
+    ck_assert_str_eq(resolve(schema, "lab.sensors", ""), "none");
+    ck_assert_str_eq(resolve(schema, "readings", "LAB"), "none");
+    ck_assert_str_eq(resolve(schema, "readings", ""), "none");
+
+    struct model_table_name name;
+    ck_assert_ptr_null(model_schema_resolve_table(schema, S("New"), "lab", &name));
+    ck_assert_str_eq(name.table, "new");
+    ck_assert_ptr_null(model_schema_resolve_table(schema, S("lab.a-b"), "", &name));
+    ck_assert_str_eq(name.table, "");
+    model_schema_release(schema);
+}
