@@ -1,4 +1,4 @@
-/* Local variables on the heap.
+/* Local variables that are freed or wiped at the end of their block.
  *
  * A host may call the library on a thread whose whole stack has 64 KiB, so a large local variable
  * must not be on the stack. tests/lint/stack enforces the limits. */
@@ -6,6 +6,7 @@
 #define BASE_SCOPED_H
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/err.h"
 
@@ -24,5 +25,28 @@ static inline void base_scoped_free(void *variable)
     BASE_AUTO_FREE type *name = malloc((count) * sizeof *name);                                    \
     if (!name)                                                                                     \
     return base_err_no_memory(err, NULL)
+
+struct base_secret {
+    void *data;
+    size_t size;
+};
+static inline void base_secret_wipe(const struct base_secret *secret)
+{
+    explicit_bzero(secret->data, secret->size);
+}
+
+/* Overwrites the local array or struct `name` with zeros on every path out of the block. Use it
+ * directly after the declaration of a variable that holds a key, a password or a token. */
+#define BASE_AUTO_WIPE(name)                                                                       \
+    __attribute__((cleanup(base_secret_wipe), unused))                                             \
+    const struct base_secret name##_secret = {&(name), sizeof(name)}
+
+/* Wipes and frees a string, which may be NULL. */
+static inline void base_free_secret(char *text)
+{
+    if (text)
+        explicit_bzero(text, strlen(text));
+    free(text);
+}
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "base/arena.h"
 #include "base/json.h"
+#include "base/scoped.h"
 #include "cli/command_table.h"
 #include "cli/core/http.h"
 #include "cli/core/wait.h"
@@ -35,6 +36,7 @@ int cli_nodetool_show(const struct cli_options *options, const char *name, struc
 static int read_secret(const char *path, char text[NET_SECRET_LEN_MAX + 1], struct base_err *err)
 {
     struct net_secrets secrets;
+    BASE_AUTO_WIPE(secrets);
     int rc = net_secrets_read(path, &secrets, err);
     memcpy(text, secrets.text[0], secrets.len[0]);
     text[secrets.len[0]] = 0;
@@ -96,6 +98,7 @@ static int send_as_role(const struct cli_options *options, const char *name, int
                         struct base_buf *json, struct base_err *err)
 {
     char token[NET_SECRET_LEN_MAX + 1];
+    BASE_AUTO_WIPE(token);
     BASE_AUTO_BUF(url, 400);
     int rc = cli_put_url(options, &url) == BASE_OK && base_buf_put_u8(&url, 0) == BASE_OK
                  ? cli_log_in(options, (const char *)url.data, token, err)
@@ -111,6 +114,7 @@ int cli_nodetool_fetch(const struct cli_options *options, const char *name, int 
                        struct base_buf *json, struct base_err *err)
 {
     char token[NET_SECRET_LEN_MAX + 1] = "", what[384];
+    BASE_AUTO_WIPE(token);
     const bool post = admin_changes_state(name, (const char *const *)argv, (size_t)argc);
     const bool wants_credential = post || admin_shows_keys(name);
     if (!options->username && (post || (wants_credential && options->secret_file)))

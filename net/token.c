@@ -17,12 +17,14 @@
 #include <unistd.h>
 
 #include "base/base64.h"
+#include "base/scoped.h"
 
 enum { PATH_LEN_MAX = 4096, RANDOM_LEN = NET_TOKEN_BYTES, MAC_AT = 22 };
 
 static void encode_base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
 {
     char text[BASE_BASE64_SIZE(RANDOM_LEN)];
+    BASE_AUTO_WIPE(text);
     memcpy(out, text, base_base64_print(base_slice(in, RANDOM_LEN), text) + 1);
 }
 
@@ -170,6 +172,8 @@ static int sign_token(const struct net_secrets *secrets, char token[NET_TOKEN_LE
 {
     uint8_t mac[RANDOM_LEN];
     char text[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(mac);
+    BASE_AUTO_WIPE(text);
     if (!secrets || !secrets->len[0])
         return BASE_OK;
 
@@ -185,6 +189,8 @@ int net_token_open(const char *dir, const struct net_secrets *secrets, struct ba
                    char token[NET_TOKEN_LEN + 1], struct base_err *err)
 {
     char path[PATH_LEN_MAX], stored[NET_TOKEN_LEN + 1], expected[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(stored);
+    BASE_AUTO_WIPE(expected);
     net_token_generate(random, token);
     if ((size_t)snprintf(path, sizeof path, "%s/token", dir) >= sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "the directory name is too long: %.100s…", dir);
@@ -208,6 +214,7 @@ int net_token_open(const char *dir, const struct net_secrets *secrets, struct ba
 int net_token_write(const char *path, const uint8_t bytes[NET_TOKEN_BYTES], struct base_err *err)
 {
     char text[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(text);
     encode_base64url(bytes, text);
     return write_private_file(path, text, err);
 }

@@ -46,6 +46,7 @@ int cli_backup_end(struct cli_backup_job *job, int rc, struct base_err *err)
 {
     backup_lock_release(job->lock);
     backup_objects_close(job->dest);
+    backup_keys_wipe(&job->keys);
     if (rc != BASE_OK)
         base_json_str(&job->json, "error", base_err_message(err, rc));
     base_json_close_object(&job->json);

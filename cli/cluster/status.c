@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/scoped.h"
 #include "cli/cluster/cluster_private.h"
 #include "cli/core/http.h"
 #include "node/client.h"
@@ -40,6 +41,7 @@ int cli_cluster_run_nodetool(const struct cli_cluster *cluster, const struct cli
                              const char *command, const char *argument, struct base_err *err)
 {
     char url[256], token[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(token);
     BASE_TRY(net_token_find(node->address, cluster->port, token, err));
     snprintf(url, sizeof url, "http://%s:%u/api/v1/%s%s%s", node->address, cluster->port, command,
              argument ? "?args=" : "", argument ? argument : "");

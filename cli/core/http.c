@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/scoped.h"
 #include "cli/core/command.h"
 #include "net/api_client.h"
 
@@ -88,6 +89,7 @@ int cli_send_request(const struct cli_options *options, const struct cli_request
 static int put_login(const struct cli_options *options, struct base_buf *body, struct base_err *err)
 {
     char from_file[CLI_PASSWORD_SIZE];
+    BASE_AUTO_WIPE(from_file);
     const char *password = options->password_file ? from_file : getenv("RINGLET_PASSWORD");
 
     if (!password)
@@ -107,7 +109,6 @@ static int put_login(const struct cli_options *options, struct base_buf *body, s
         rc = base_json_finish(&w);
     }
 
-    explicit_bzero(from_file, sizeof from_file);
     return base_err_explain(err, rc, "encode the role and its password");
 }
 

@@ -1,6 +1,7 @@
 /* Commands that the shell executes itself, such as CONSISTENCY, TRACING and SHOW. Their syntax and
  * output follow cqlsh. */
 #include "base/consistency.h"
+#include "base/scoped.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
 #include "cli/text/statement.h"
@@ -363,13 +364,13 @@ static void handle_login(struct cli_shell *shell, const struct words *w)
 
     if (cli_shell_connect(shell, &err) == BASE_OK) {
         free(user);
-        free(password);
+        base_free_secret(password);
         goto out;
     }
 
     cli_shell_fail(shell, "%s", err.text);
     free(shell->user); /* restore the previous credentials */
-    free(shell->password);
+    base_free_secret(shell->password);
     shell->user = user;
     shell->password = password;
     if (cli_shell_connect(shell, &err) != BASE_OK)

@@ -2,6 +2,7 @@
  * connection and the input loop. See shell_private.h. */
 #include "base/consistency.h"
 #include "base/redact/redact.h"
+#include "base/scoped.h"
 #include "cli/core/command.h"
 #include "cli/shell/shell_private.h"
 #include "cli/text/format.h"
@@ -638,7 +639,7 @@ int cli_shell(const struct cli_options *options, const struct cli_command *comma
     free(a.execute);
     free(shell.keyspace);
     free(shell.user);
-    free(shell.password);
+    base_free_secret(shell.password);
     free(shell.cluster_name);
     free(shell.release_version);
     free(shell.cql_version);

@@ -203,6 +203,7 @@ int node_cluster_get_credential(void *ctx, const char *host, uint16_t port,
 {
     struct node_cluster *cluster = ctx;
     char token[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(token);
     const struct net_secrets *secrets = &cluster->secrets.known;
     *is_secret = secrets->len[0] > 0;
     if (*is_secret) {

@@ -266,7 +266,7 @@ static void free_node(struct node *node)
     base_buf_fini(&node->fingerprint.paths);
     free(node->dir);
     free(node->location);
-    free(node->password);
+    base_free_secret(node->password);
     base_buf_fini(&node->client_key);
     base_buf_fini(&node->sizes);
     base_buf_fini(&node->options_given);

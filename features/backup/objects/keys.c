@@ -2,6 +2,7 @@
  * one. */
 #include "features/backup/objects/keys.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <sodium.h>
@@ -34,15 +35,19 @@ static int start_sodium(struct base_err *err)
 static int write_key(const char *path, size_t kind, const struct key_file *key,
                      struct base_err *err)
 {
-    char digits[LINE_SIZE];
+    char line[LINE_SIZE];
     const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, kinds[kind].mode);
     if (fd < 0)
         return base_err_errno(err, "create", path);
 
-    base_hex_print(base_slice(key, kinds[kind].size_bytes), digits);
-    const int rc = dprintf(fd, "%s%s\n", kinds[kind].label, digits) < 0 || fsync(fd) != 0
+    /* dprintf() would leave a copy of the secret in a buffer of its own. */
+    base_hex_print(base_slice(key, kinds[kind].size_bytes), stpcpy(line, kinds[kind].label));
+    const size_t len = strlen(strcat(line, "\n"));
+    errno = ENOSPC; /* a short write sets no error */
+    const int rc = write(fd, line, len) != (ssize_t)len || fsync(fd) != 0
                        ? base_err_errno(err, "write", path)
                        : BASE_OK;
+    sodium_memzero(line, sizeof line);
     close(fd);
     if (rc != BASE_OK)
         unlink(path);
@@ -58,6 +63,7 @@ int backup_keys_generate(const char *name, struct base_err *err)
     crypto_sign_keypair(identity.signer, signing_key);
     signing = identity;
     crypto_sign_ed25519_sk_to_seed(signing.secret, signing_key);
+    sodium_memzero(signing_key, sizeof signing_key);
 
     char paths[BASE_COUNT(kinds)][PATH_MAX + 8];
     size_t count = 0;
@@ -67,6 +73,8 @@ int backup_keys_generate(const char *name, struct base_err *err)
         rc =
             write_key(paths[count], count, count == BACKUP_KEY_SIGNING ? &signing : &identity, err);
     }
+    sodium_memzero(&identity, sizeof identity);
+    sodium_memzero(&signing, sizeof signing);
     if (rc == BASE_OK)
         rc = backupi_sync_parent(paths[0], err);
 
@@ -79,7 +87,8 @@ int backup_keys_generate(const char *name, struct base_err *err)
 static bool add_secret(struct backup_keys *keys, enum backup_key_kind kind,
                        const struct key_file *key)
 {
-    struct key_file derived = *key;
+    struct key_file derived;
+    memcpy(&derived, key, PUBLIC_SIZE);
     if (kind == BACKUP_KEY_IDENTITY) {
         memcpy(keys->identity, key->secret, sizeof key->secret);
         keys->can_decrypt = crypto_scalarmult_base(derived.recipient, key->secret) == 0;
@@ -101,12 +110,18 @@ int backup_keys_load(struct backup_keys *keys, enum backup_key_kind kind, const 
     FILE *file = fopen(path, "re");
     if (!file)
         return base_err_errno(err, "open", path);
+    setvbuf(file, NULL, _IONBF, 0);           /* a buffer would keep a copy of the secret */
     (void)!fread(line, 1, sizeof line, file); /* a short line fails below */
     fclose(file);
 
-    if (memcmp(line, kinds[kind].label, label_len) != 0 ||
-        !base_hex_parse(line + label_len, (uint8_t *)&key, kinds[kind].size_bytes) ||
-        !add_secret(keys, kind, &key))
+    const bool is_valid =
+        memcmp(line, kinds[kind].label, label_len) == 0 &&
+        base_hex_parse(line + label_len, (uint8_t *)&key, kinds[kind].size_bytes) &&
+        add_secret(keys, kind, &key);
+    sodium_memzero(line, sizeof line);
+    sodium_memzero(key.secret, sizeof key.secret);
+
+    if (!is_valid)
         return base_err_set(err, BASE_E_CONFIG,
                             "%s is not a valid %s file of `ringlet backup keygen`", path,
                             kinds[kind].suffix);
@@ -120,4 +135,9 @@ int backup_keys_load(struct backup_keys *keys, enum backup_key_kind kind, const 
     crypto_generichash(hash, sizeof hash, (const uint8_t *)&key, PUBLIC_SIZE, NULL, 0);
     base_hex_print(base_slice(hash, BACKUP_KEY_ID_SIZE / 2), keys->id);
     return BASE_OK;
+}
+
+void backup_keys_wipe(struct backup_keys *keys)
+{
+    sodium_memzero(keys, sizeof *keys);
 }

@@ -29,6 +29,9 @@ BASE_MUST int backup_keys_generate(const char *name, struct base_err *err);
  * the key belongs to another set than those that were added before. */
 BASE_MUST int backup_keys_load(struct backup_keys *keys, enum backup_key_kind kind,
                                const char *path, struct base_err *err);
+/* Erases the keys. The caller of backup_keys_load() must call it in the end, also after a
+ * failure. */
+void backup_keys_wipe(struct backup_keys *keys);
 
 /* These sign and check `text` as the contents of the object `name`. */
 void backupi_sign(const struct backup_keys *keys, const char *name, struct base_slice text,

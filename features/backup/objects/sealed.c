@@ -3,6 +3,7 @@
  * the stream's messages, and a signature of the name and all earlier parts. */
 #include <sodium.h>
 
+#include "base/scoped.h"
 #include "features/backup/objects/keys.h"
 
 #define STREAM(name) crypto_secretstream_xchacha20poly1305_##name
@@ -108,8 +109,9 @@ static void begin_next_part(struct codec *c)
 
 static int seal_part(struct codec *c, struct base_err *err)
 {
-    uint8_t key[STREAM(KEYBYTES)];
     if (c->part == HEADER) {
+        uint8_t key[STREAM(KEYBYTES)];
+        BASE_AUTO_WIPE(key);
         STREAM(keygen)(key);
         STREAM(init_push)(&c->stream, c->sealed + BOX_SIZE, key);
         if (crypto_box_seal(c->sealed, key, sizeof key, c->keys->public_keys.recipient) != 0)
@@ -154,6 +156,7 @@ int backupi_put_sealed(struct backup_objects *store, const char *name,
     const struct backup_object_input sealed = {backupi_get_sealed_size(input->size_bytes),
                                                read_sealed, c};
     const int rc = store->ops->put(store, name, &sealed, err);
+    sodium_memzero(&c->stream, sizeof c->stream);
     free(c);
     return rc;
 }
@@ -163,7 +166,6 @@ int backupi_put_sealed(struct backup_objects *store, const char *name,
 static bool open_part(struct codec *c)
 {
     const struct backup_keys *keys = c->keys;
-    uint8_t key[STREAM(KEYBYTES)];
     if (c->part == SIGNATURE)
         return verify_signature(&c->signature, keys, c->sealed);
     if (!keys->can_decrypt)
@@ -171,6 +173,9 @@ static bool open_part(struct codec *c)
     if (c->part == MESSAGE)
         return STREAM(pull)(&c->stream, c->plain, NULL, NULL, c->sealed, c->part_size, NULL, 0) ==
                0;
+
+    uint8_t key[STREAM(KEYBYTES)];
+    BASE_AUTO_WIPE(key);
     return crypto_box_seal_open(key, c->sealed, BOX_SIZE, keys->public_keys.recipient,
                                 keys->identity) == 0 &&
            STREAM(init_pull)(&c->stream, c->sealed + BOX_SIZE, key) == 0;
@@ -214,6 +219,7 @@ int backupi_get_sealed(struct backup_objects *store, const char *name, uint64_t 
     int rc = store->ops->get(store, name, write_sealed, c, err);
     if (rc == BASE_OK && c->part != END)
         rc = fail_unsigned(err);
+    sodium_memzero(&c->stream, sizeof c->stream);
     free(c);
     return rc;
 }

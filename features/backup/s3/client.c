@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "base/json.h"
+#include "base/scoped.h"
 #include "features/backup/s3/s3_private.h"
 
 #define LOWER_CASE_NAME "abcdefghijklmnopqrstuvwxyz0123456789-"
@@ -115,6 +116,9 @@ static int read_credentials_file(struct backupi_s3_credentials *out, struct base
     const char *path = get_variable("AWS_SHARED_CREDENTIALS_FILE"), *home = get_variable("HOME"),
                *profile = get_variable("AWS_PROFILE");
     char default_path[PATH_MAX], line[2 * VARIABLE_LEN_MAX], name[256], *rest;
+    char buffer[BUFSIZ];
+    BASE_AUTO_WIPE(line);
+    BASE_AUTO_WIPE(buffer);
     snprintf(default_path, sizeof default_path, "%s/.aws/credentials", home ? home : "");
     FILE *file = fopen(path ? path : default_path, "re");
     if (!file)
@@ -124,6 +128,7 @@ static int read_credentials_file(struct backupi_s3_credentials *out, struct base
                     : BASE_OK;
 
     int rc = BASE_OK;
+    setvbuf(file, buffer, _IOFBF, sizeof buffer);
     for (bool is_chosen = false; rc == BASE_OK && fgets(line, sizeof line, file);) {
         char *equals = strchr(line, '=');
         if (sscanf(line, " [%255[^]]", name) == 1)
@@ -212,8 +217,10 @@ static int read_attempts(struct backup_s3 *s3, struct base_err *err)
 static int read_settings(struct backup_s3 *s3, const char *url, struct base_err *err)
 {
     const char *ca_file = get_variable("AWS_CA_BUNDLE");
+    struct backupi_s3_credentials credentials; /* only checked, because each request reads them */
+    BASE_AUTO_WIPE(credentials);
     BASE_TRY(parse_url(s3, url, err));
-    BASE_TRY(backupi_s3_read_credentials(&(struct backupi_s3_credentials){0}, err));
+    BASE_TRY(backupi_s3_read_credentials(&credentials, err));
     BASE_TRY(read_region(s3, err));
     BASE_TRY(read_endpoint(s3, err));
     if (ca_file && !(s3->tls.ca = s3->ca_file = strdup(ca_file)))

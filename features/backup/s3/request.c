@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/hex.h"
+#include "base/scoped.h"
 #include "config.h"
 #include "features/backup/s3/s3_private.h"
 #include "net/transfer.h"
@@ -317,6 +318,7 @@ static CURLcode set_request_options(struct exchange *x)
 static bool has_outdated_credentials(const struct exchange *x)
 {
     struct backupi_s3_credentials now;
+    BASE_AUTO_WIPE(now);
     return backupi_s3_read_credentials(&now, NULL) != BASE_OK ||
            memcmp(&now, &x->credentials, sizeof now) != 0;
 }
@@ -430,6 +432,7 @@ int backupi_s3_send(struct backup_s3 *s3, const struct backupi_s3_request *reque
                     struct backupi_s3_response *response, struct base_err *err)
 {
     struct exchange x = {.s3 = s3, .request = request, .response = response, .err = err};
+    BASE_AUTO_WIPE(x);
     base_buf_init(&x.response_body, RESPONSE_BYTES_MAX);
     base_buf_init(&x.url, URL_LEN_MAX);
     int rc = run_exchange(&x);

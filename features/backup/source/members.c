@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "base/scoped.h"
 #include "net/api_client.h"
 #include "node/core/parts.h"
 #include "ring/members.h"
@@ -167,6 +168,7 @@ static int find_token(const struct backup_source *s, const struct node_endpoint 
                       struct base_err *err)
 {
     struct net_secrets secrets;
+    BASE_AUTO_WIPE(secrets);
     if (!s->secret_file)
         return net_token_find(at->host, at->port, token, err);
     BASE_TRY(net_secrets_read(s->secret_file, &secrets, err));
@@ -306,6 +308,7 @@ void backup_source_close(struct backup_source *source)
         struct endpoint *e = &source->connections->endpoints[i];
         if (source->log_out && e->token[0] && !source->connections->borrows_logins)
             source->log_out(source->ctx, e->url, e->token);
+        explicit_bzero(e->token, sizeof e->token);
         base_buf_fini(&source->members[i].response);
         base_buf_fini(&e->request.call.response_body);
     }
