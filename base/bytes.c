@@ -178,8 +178,29 @@ void base_buf_addf(struct base_buf *buf, const char *fmt, ...)
     va_end(ap);
 }
 
+void base_buf_hand_over(struct base_buf *to, struct base_buf *from, struct base_slice part)
+{
+    const struct base_buf old = *to;
+    const size_t offset = (uintptr_t)part.data - (uintptr_t)from->data;
+    BASE_ASSERT(!to->arena && !from->arena && from->data);
+    BASE_ASSERT(offset <= from->len && part.len <= from->len - offset && part.len <= to->len_max);
+
+    base_buf_init(to, to->len_max);
+    to->data = from->data + offset;
+    to->head = from->head + (uint32_t)offset;
+    to->len = part.len;
+    to->cap = from->cap - offset < to->len_max ? from->cap - offset : to->len_max;
+
+    base_buf_init(from, from->len_max);
+    if (old.data) {
+        from->data = old.data - old.head;
+        from->cap = old.head + old.cap < from->len_max ? old.head + old.cap : from->len_max;
+    }
+}
+
 void base_buf_take(struct base_buf *buf, uint8_t **data, size_t *len)
 {
+    BASE_ASSERT(buf->head == 0);
     BASE_ASSERT(buf->failure == BASE_OK);
     *data = buf->data;
     *len = buf->len;

@@ -74,7 +74,7 @@ struct base_buf {
     size_t cap;
     size_t len_max;
     struct base_arena *arena; /* allocator of the data; NULL for the heap */
-    uint32_t head;            /* bytes allocated before `data`, for a shared buffer's header */
+    uint32_t head;            /* bytes allocated before `data`, such as a shared header */
     int failure;              /* the first failure that base_buf_end() has yet to report */
 };
 
@@ -150,6 +150,11 @@ BASE_MUST static inline int base_buf_put_u8(struct base_buf *buf, uint8_t v)
 }
 BASE_MUST int base_buf_printf(struct base_buf *buf, const char *fmt, ...) BASE_PRINTF(2, 3);
 BASE_MUST int base_buf_vprintf(struct base_buf *buf, const char *fmt, va_list ap) BASE_PRINTF(2, 0);
+/* Makes `part` of the data in `from` the contents of `to`, without moving a byte. Slices into
+ * `part` stay valid, and belong to `to`. `from` becomes empty, and receives the former memory of
+ * `to` for reuse. Both keep their limits, and `part` must not exceed that of `to`. They must be
+ * plain heap buffers, and must not be passed to base_buf_take() afterwards. */
+void base_buf_hand_over(struct base_buf *to, struct base_buf *from, struct base_slice part);
 /* Transfers the data to the caller, which must free() it. The buffer is left empty. */
 void base_buf_take(struct base_buf *buf, uint8_t **data, size_t *len);
 

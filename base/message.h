@@ -59,6 +59,10 @@ struct base_message {
     /* Optional in a reply to READ: a repair may have written a part of a Paxos value meanwhile. */
     bool overlaps_repair;
     struct base_slice body;
+    /* For an incoming reply, the heap buffer that contains `body` and no other message, or NULL.
+     * The receiver may take the body with base_buf_hand_over() while the reply is being
+     * delivered. */
+    struct base_buf *buffer;
     /* For an outgoing message, the shared bytes that contain `body`, so that they can be retained.
      * If NULL, the body is copied instead. */
     struct base_shared *shared;

@@ -268,6 +268,10 @@ void repl_transaction_start(struct repl *repl, struct repl_transaction *transact
 void repl_transaction_cancel(struct repl *repl, const struct repl_transaction *transaction);
 /* Requests the next page. Allowed only after `done` has been called with `more` set. */
 void repl_read_next(struct repl *repl, struct repl_read *read);
+/* Hands the memory of `read->page` over to the heap buffer `to`, whose former contents are lost.
+ * The page then stays valid as long as `to` is unchanged. Call it at most once for a page. It does
+ * nothing if the page is empty. */
+void repl_read_take_page(struct repl_read *read, struct base_buf *to);
 /* Closes the read. It may be called at any time, and `done` is not called afterwards. */
 void repl_read_close(struct repl *repl, struct repl_read *read);
 

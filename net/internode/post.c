@@ -31,7 +31,8 @@ enum { FRAMES_PER_POST_MAX = 4096, HELD_POSTS_MAX = 512 };
 
 /* Replies. */
 
-/* Decodes the replies in a verified chunk and passes each to on_reply. */
+/* Decodes the replies in a verified chunk and passes each to on_reply. The receiver of a chunk's
+ * only reply may take the buffer that holds it, unless other chunks share that buffer. */
 static int deliver_replies(struct neti_post *post, const struct neti_chunk *chunk,
                            struct base_err *err)
 {
@@ -42,8 +43,12 @@ static int deliver_replies(struct neti_post *post, const struct neti_chunk *chun
     int rc = neti_payload_decompress(chunk->payload, (chunk->flags & NETI_CHUNK_LZ4) != 0,
                                      chunk->raw_size, &raw, &frames, err);
 
+    struct base_buf *buffer = raw.data                                                 ? &raw
+                              : post->in.len == NETI_CHUNK_HEADER + chunk->payload.len ? &post->in
+                                                                                       : NULL;
+
     struct base_reader in = base_reader(frames);
-    while (rc == BASE_OK && base_reader_left(&in) > 0) {
+    for (; rc == BASE_OK && base_reader_left(&in) > 0; buffer = NULL) {
         struct base_message message;
         rc = net_frame_get(&in, internode->config.frame_size_max, &message, err);
         if (rc != BASE_OK)
@@ -58,6 +63,7 @@ static int deliver_replies(struct neti_post *post, const struct neti_chunk *chun
         internode->stats.frames_received++;
         post->lane->completed++;
         post->pending_replies -= post->pending_replies > 0;
+        message.buffer = base_reader_left(&in) ? NULL : buffer;
         internode->config.on_reply(internode->config.ctx, &message);
     }
 

@@ -6,7 +6,7 @@
  *     interrupted caller returns at once. The write has its own copy of the bytes or a reference to
  *     them, and may still take effect, as the error message states.
  *  2. Once a read is closed, the loop no longer accesses the caller's memory (command and table).
- *  3. If a read's last page is small, the loop copies it for the caller and closes the read. A
+ *  3. If a read's last page is small, the loop hands it to the caller and closes the read. A
  *     point read thus needs only one round trip to the loop.
  *  4. A waiting caller checks for an interrupt at the intervals of node_get_next_poll_ns().
  *  5. The reads of a group are started by one task, which is posted when the group ends or before
@@ -523,7 +523,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
 
 struct cluster_pages {
     struct node_pages pages;
-    struct net_task first_task, next_task;
+    struct net_task first_task, next_task, ahead_task;
     struct nodei_loop_call closing;
     struct node_cluster *cluster;
     struct node_session *session;
@@ -534,13 +534,13 @@ struct cluster_pages {
     bool open; /* the loop may still reference the read */
     /* Set by the loop when it has closed the read after the last page. */
     bool is_closed_by_loop;
-    struct base_buf last;      /* copy of the last page */
+    struct base_buf last;      /* holds the last page (invariant 3) */
     bool is_grouped, is_extra; /* invariants 5 and 6 */
     uint64_t size_bytes_max;   /* the caller's page size, for pages after the first */
     uint64_t taken_count;      /* pages that the consumer has received */
     bool may_repeat;           /* the first page is awaited, and is requested again if it is shed */
     bool may_fetch_ahead, is_fetching_ahead; /* invariant 7 */
-    struct base_buf current; /* copy of the consumer's page while the next one is being fetched */
+    struct base_buf current; /* holds the consumer's page while the next one is being fetched */
 };
 
 static struct cluster_pages *cluster_pages_of(struct node_pages *pages)
@@ -555,11 +555,11 @@ static void page_done(struct repl_read *read)
     struct cluster_pages *p = BASE_CONTAINER(read, struct cluster_pages, read);
     nodei_ticket_end(&p->ticket, true);
     if (!read->more && read->page.len <= LAST_PAGE_BYTES) {
-        if (base_buf_set(&p->last, read->page) == BASE_OK) {
-            repl_read_close(p->cluster->repl, read);
-            read->page = base_buf_view(&p->last);
-            p->is_closed_by_loop = true;
-        } /* out of memory: treat it like a large page */
+        const struct base_slice page = read->page;
+        repl_read_take_page(read, &p->last);
+        repl_read_close(p->cluster->repl, read);
+        read->page = page;
+        p->is_closed_by_loop = true;
     }
     sem_post(&p->done);
 }
@@ -597,6 +597,15 @@ static void run_next_page_task(struct net_task *task)
         p->read.page_rows_max =
             p->read.block_rows > PAGE_ROWS / 4 * 3 || is_narrow ? BLOCK_PAGE_ROWS : PAGE_ROWS;
     repl_read_next(p->cluster->repl, &p->read);
+}
+
+/* Requests the next page while the consumer is still reading the present one, whose bytes stay in
+ * place. The consumer has finished with the earlier page in `current`. */
+static void run_ahead_task(struct net_task *task)
+{
+    struct cluster_pages *p = BASE_CONTAINER(task, struct cluster_pages, ahead_task);
+    repl_read_take_page(&p->read, &p->current);
+    run_next_page_task(&p->next_task);
 }
 
 static void run_close_task(struct net_task *task)
@@ -654,17 +663,6 @@ static int request_page(struct node_pages *pages, struct base_err *err)
     return BASE_OK;
 }
 
-/* Requests the next page early, and redirects *page to a copy that outlives that request. Does
- * nothing if memory is exhausted. */
-static void fetch_ahead(struct cluster_pages *p, struct base_slice *page)
-{
-    if (base_buf_set(&p->current, *page) != BASE_OK)
-        return;
-    *page = base_buf_view(&p->current);
-    p->is_fetching_ahead = true;
-    node_cluster_post(p->cluster, &p->next_task);
-}
-
 static int take_page(struct node_pages *pages, struct base_slice *page, bool *more,
                      struct base_err *err)
 {
@@ -696,8 +694,9 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
     pages->end_pkey = p->read.end_pkey;
     pages->end_ckey = p->read.end_ckey;
     const int rc = nodei_copy_error(&p->read.outcome, err);
-    if (++p->taken_count > 1 && *more && p->may_fetch_ahead)
-        fetch_ahead(p, page);
+    p->is_fetching_ahead = ++p->taken_count > 1 && *more && p->may_fetch_ahead;
+    if (p->is_fetching_ahead)
+        node_cluster_post(p->cluster, &p->ahead_task);
     return rc;
 }
 
@@ -709,11 +708,14 @@ static void close_pages(struct node_pages *pages)
     if (!p->open)
         return;
     submit_reads(p->session);
-    base_buf_fini(&p->current);
     const bool is_in_flight =
         (pages->is_page_requested || p->is_fetching_ahead) && sem_trywait(&p->done) != 0;
     if (is_in_flight || !p->is_closed_by_loop)
         nodei_call_on_loop(p->cluster, &p->closing);
+
+    /* The loop has now finished with both buffers. */
+    base_buf_fini(&p->current);
+    base_buf_free_if_large(&p->last, LAST_PAGE_BYTES);
     p->open = false;
 }
 
@@ -740,9 +742,10 @@ static struct cluster_pages *pages_new(struct node_session *session)
     p->read.done = page_done;
     p->first_task.run = run_first_page_task;
     p->next_task.run = run_next_page_task;
+    p->ahead_task.run = run_ahead_task;
     p->closing.task.run = run_close_task;
     sem_init(&p->done, 0, 0);
-    base_buf_init(&p->last, LAST_PAGE_BYTES);
+    base_buf_init(&p->last, SIZE_MAX / 2);
     base_buf_init(&p->current, SIZE_MAX / 2);
     return p;
 }
@@ -819,9 +822,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     return BASE_OK;
 }
 
-static int open_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct node_stream *stream,
-                     struct base_err *err)
+static int read_from_cluster(struct node_session *session, const struct model_table *table,
+                             struct model_read *cmd, int consistency, struct node_stream *stream,
+                             struct base_err *err)
 {
     return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }
@@ -1083,7 +1086,7 @@ const struct node_backend nodei_backend_cluster = {
     .availability_ttl_ns = NODEI_LOCAL_AVAILABILITY_TTL_NS,
     .write = write_with_retry,
     .transact = nodei_transact_in_cluster,
-    .read = open_read,
+    .read = read_from_cluster,
     .submit_reads = submit_reads,
     .release_stream = node_pages_release_stream,
     .change = change_schema,

@@ -610,9 +610,9 @@ static int open_store_read(struct node_session *session, const struct model_tabl
     return rc;
 }
 
-static int open_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct node_stream *stream,
-                     struct base_err *err)
+static int read_from_store(struct node_session *session, const struct model_table *table,
+                           struct model_read *cmd, int consistency, struct node_stream *stream,
+                           struct base_err *err)
 {
     (void)consistency;
     struct model_source *own = NULL;
@@ -893,7 +893,7 @@ const struct node_backend nodei_backend_local = {
     .commit_spill = commit_spill,
     .update_txn = update_txn,
     .sync = nodei_sync_store,
-    .read = open_read,
+    .read = read_from_store,
     .release_stream = release_read,
     .change = change_schema,
     .call_logs = call_logs,

@@ -34,7 +34,7 @@ static int open_recorded(struct node_read *read, struct base_err *err)
     return BASE_OK;
 }
 
-static int open_read(struct node_read *read, struct base_err *err)
+static int open_checked_read(struct node_read *read, struct base_err *err)
 {
     struct node_session *session = read->session;
     bool is_validated;
@@ -186,7 +186,7 @@ static void end(struct node_session *session)
 
 const struct nodei_protocol nodei_protocol_checked = {
     .protection = NODE_PROTECT_RECORD,
-    .open_read = open_read,
+    .open_read = open_checked_read,
     .write_rows = write_rows,
     .insert = insert,
     .prepare_write = nodei_prepare_checked_write,

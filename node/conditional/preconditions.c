@@ -35,7 +35,7 @@ static int report_not_alone(struct base_err *err)
         "ringlet_last_write_wins(1)");
 }
 
-static int open_read(struct node_read *read, struct base_err *err)
+static int open_conditional_read(struct node_read *read, struct base_err *err)
 {
     const struct nodei_txn *txn = &read->session->txn;
     bool is_validated;
@@ -429,7 +429,7 @@ static void end(struct node_session *session)
 
 const struct nodei_protocol nodei_protocol_conditional = {
     .protection = NODE_PROTECT_VALUES,
-    .open_read = open_read,
+    .open_read = open_conditional_read,
     .write_rows = write_rows,
     .insert = insert,
     .prepare_write = prepare_write,

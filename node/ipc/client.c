@@ -760,9 +760,9 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     return BASE_OK;
 }
 
-static int open_read(struct node_session *session, const struct model_table *table,
-                     struct model_read *cmd, int consistency, struct node_stream *stream,
-                     struct base_err *err)
+static int read_from_owner(struct node_session *session, const struct model_table *table,
+                           struct model_read *cmd, int consistency, struct node_stream *stream,
+                           struct base_err *err)
 {
     return node_pages_read(session, table, cmd, consistency, stream, open_pages, err);
 }
@@ -801,7 +801,7 @@ const struct node_backend nodei_backend_attached = {
     .commit_spill = commit_spill_at_owner,
     .update_txn = nodei_update_txn_at_owner,
     .sync = sync_at_owner,
-    .read = open_read,
+    .read = read_from_owner,
     .submit_reads = submit_reads,
     .release_stream = node_pages_release_stream,
     .change = change_at_owner,

@@ -6,7 +6,7 @@
 #include "node/session/session.h"
 #include "node/session/sql_writes.h"
 
-static int open_read(struct node_read *read, struct base_err *err)
+static int open_isolated_read(struct node_read *read, struct base_err *err)
 {
     struct node_session *session = read->session;
     const bool has_given_time = read->cmd.now_s != 0;
@@ -56,7 +56,7 @@ static int commit(struct node_session *session, const struct node_write_request 
 
 const struct nodei_protocol nodei_protocol_serial = {
     .protection = NODE_PROTECT_SNAPSHOT,
-    .open_read = open_read,
+    .open_read = open_isolated_read,
     .write_rows = write_rows,
     .insert = insert,
     .commit = commit,

@@ -45,7 +45,7 @@ int nodei_check_node_present(struct node_session *session, struct base_err *err)
 
 /* The protocol during a takeover. */
 
-static int open_read(struct node_read *read, struct base_err *err)
+static int open_read_during_takeover(struct node_read *read, struct base_err *err)
 {
     if (!(read->flags & NODEI_READ_VIRTUAL))
         BASE_TRY(nodei_check_snapshot_kept(read->session, err));
@@ -89,7 +89,7 @@ static void end(struct node_session *session)
 }
 
 static const struct nodei_protocol takeover = {
-    .open_read = open_read,
+    .open_read = open_read_during_takeover,
     .write_rows = write_rows,
     .insert = insert,
     .prepare_write = nodei_prepare_checked_write,

@@ -334,6 +334,7 @@ static void end_with_pieces(struct repl *repl, struct repli_call *call)
     call->pieces = NULL;
     pieces->header.verb = call->verb;
     pieces->header.body = base_buf_view(&pieces->reply.body);
+    pieces->header.buffer = &pieces->reply.body;
     pieces->header.shared = NULL;
     repli_call_end(repl, call, BASE_OK, &pieces->header);
     pieces_free(pieces);

@@ -48,10 +48,11 @@ struct read_state {
     struct repl *repl;
     struct repl_read *read;
     LIST_ENTRY(read_state) link;
-    struct repli_fetch *fetch;   /* for a single-partition read */
-    struct repli_range *range;   /* for a range read */
-    struct repli_search *search; /* for a vector search, until it switches to `range` */
-    uint32_t rank_count;         /* for the rank limit of `fetch`; 0 to read all rows */
+    struct repli_fetch *fetch;    /* for a single-partition read */
+    struct repli_range *range;    /* for a range read */
+    struct repli_search *search;  /* for a vector search, until it switches to `range` */
+    struct base_buf *page_buffer; /* holds read->page, and belongs to one of the above */
+    uint32_t rank_count;          /* for the rank limit of `fetch`; 0 to read all rows */
     uint64_t began_ns, deadline_ns;
     bool is_page_in_progress;       /* a page is in progress (invariant 1) */
     struct repli_position position; /* the last position returned */
@@ -558,6 +559,7 @@ static void on_partition_fetched(struct repli_fetch *f)
         return;
     }
 
+    s->page_buffer = &f->page;
     read->page = base_buf_view(&f->page);
     read->rows = f->end.rows;
     read->block_rows = f->end.block_rows;
@@ -586,7 +588,8 @@ static void on_range_page(void *ctx, const struct repli_range_page *page)
         return;
     }
 
-    read->page = page->bytes;
+    s->page_buffer = page->buffer;
+    read->page = base_buf_view(page->buffer);
     read->rows = page->rows;
     read->block_rows = page->block_rows;
     read->end_pkey = read->more ? page->end_pkey : (struct base_slice){0};
@@ -780,6 +783,13 @@ void repl_read_next(struct repl *repl, struct repl_read *read)
     BASE_ASSERT(read->more && read->outcome.rc == BASE_OK);
     page_begin(repl, read);
     repli_event_end(repl);
+}
+
+void repl_read_take_page(struct repl_read *read, struct base_buf *to)
+{
+    const struct read_state *s = read->state;
+    if (s && read->page.len)
+        base_buf_hand_over(to, s->page_buffer, read->page);
 }
 
 void repl_read_close(struct repl *repl, struct repl_read *read)

@@ -227,6 +227,17 @@ static void on_contact_response(struct repli_contact *c, struct base_slice body)
     c->state = REPLI_CONTACT_RESPONDED;
 }
 
+/* Moves the page in a reply to c->page. It is copied if its buffer is not on offer, or is so much
+ * larger that the page would hold far more memory than is charged for it. Returns OK or NOMEM. */
+static int take_page(struct repli_contact *c, const struct base_message *reply)
+{
+    if (!reply->buffer || reply->body.len < reply->buffer->cap / 2 ||
+        reply->body.len > c->page.len_max)
+        return base_buf_set(&c->page, reply->body);
+    base_buf_hand_over(&c->page, reply->buffer, reply->body);
+    return BASE_OK;
+}
+
 static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc,
                               const struct base_message *reply)
 {
@@ -238,7 +249,7 @@ static void on_peer_read_done(struct repl *repl, struct repli_call *call, int rc
         f->skipped_tombstones = reply->skipped_tombstones;
         f->overlaps_repair |= reply->overlaps_repair;
         base_buf_reset(&c->page);
-        if (!c->digest_requested && base_buf_put_slice(&c->page, reply->body) != BASE_OK)
+        if (!c->digest_requested && take_page(c, reply) != BASE_OK)
             mark_contact_failed(c, BASE_E_NOMEM, "out of memory for the response page");
         else
             on_contact_response(c, c->digest_requested ? reply->body : base_buf_view(&c->page));

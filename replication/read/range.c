@@ -360,7 +360,7 @@ static void page_end(struct repli_range *range, int rc, bool more)
     range->is_page_in_progress = false;
     range->result.rc = rc;
     range->result.more = more;
-    range->result.bytes = base_buf_view(&range->out);
+    range->result.buffer = &range->out;
     range->done(range->ctx, &range->result); /* may free the range or request the next page */
 }
 

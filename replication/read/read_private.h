@@ -458,7 +458,9 @@ struct repli_range_page {
     struct repl_outcome outcome; /* only required, received, alive, failures and data_present */
     uint64_t rows, block_rows;
     bool more;
-    struct base_slice bytes, end_pkey, end_ckey; /* borrowed from the range until the next page */
+    /* The page and its end, which are borrowed from the range until the next page. */
+    struct base_buf *buffer;
+    struct base_slice end_pkey, end_ckey;
 };
 /* Creates a range read, or returns NULL if memory is exhausted. `read` must stay valid until
  * repli_range_free(). repli_range_page() requests the next page, once the previous request has

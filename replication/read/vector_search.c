@@ -80,7 +80,7 @@ static void on_candidates_read(void *ctx, const struct repli_range_page *page)
     struct repli_search *s = ctx;
     if (page->rc != BASE_OK || page->more) {
         s->done(s->ctx, NULL);
-    } else if (repli_rank_has_enough(s->read->cmd, page->bytes, s->horizon)) {
+    } else if (repli_rank_has_enough(s->read->cmd, base_buf_view(page->buffer), s->horizon)) {
         s->done(s->ctx, page);
     } else {
         s->count *= REPLI_RANK_GROWTH;

@@ -37,6 +37,23 @@ TEST(decimal_numbers)
         ck_assert(!base_parse_u64(base_slice_str(invalid[i]), UINT64_MAX, &n));
 }
 
+TEST(handing_over_moves_no_bytes)
+{
+    BASE_AUTO_BUF(from, 1000);
+    BASE_AUTO_BUF(to, 10);
+    for (int round = 0; round < 3; round++) {
+        ck_assert_int_eq(base_buf_put_str(&from, "head:body:tail"), BASE_OK);
+        const struct base_slice body = base_slice(from.data + 5, 4);
+        base_buf_hand_over(&to, &from, body);
+        ck_assert_ptr_eq(to.data, body.data);
+        ck_assert_uint_eq(from.len, 0);
+
+        ck_assert_int_eq(base_buf_put_str(&to, "123456"), BASE_OK);
+        ck_assert_int_eq(base_buf_put_u8(&to, 0), BASE_E_LIMIT);
+        ck_assert(base_slice_equal(base_buf_view(&to), BASE_SLICE_LIT("body123456")));
+    }
+}
+
 TEST(varint_round_trip)
 {
     static const uint64_t values[] = {0,     1,          127,       128,       16383,
