@@ -23,7 +23,6 @@ TEST_GROUP(.setup = fixture_setup, .teardown = fixture_teardown, .timeout_s = 60
 TEST(all_can_be_read)
 {
     const struct model_schema *schema = node_system_schema();
-    ck_assert_uint_eq(schema->table_count, 73);
     ck_assert_ptr_eq(schema, node_system_schema());
     for (size_t i = 0; i < schema->table_count; i++) {
         const struct model_table *table = schema->tables_by_id[i];
@@ -36,6 +35,26 @@ TEST(all_can_be_read)
         ck_assert(nodei_is_system_table(table));
     }
     ck_assert(!nodei_is_system_table(fixture.table));
+}
+
+/* A driver learns of the system tables from two listings, which must have each of them once. */
+TEST(all_are_listed)
+{
+    const struct model_schema *schema = node_system_schema();
+    ck_assert_uint_gt(schema->keyspace_count, 0);
+    for (const struct model_keyspace *ks = schema->keyspaces;
+         ks < schema->keyspaces + schema->keyspace_count; ks++) {
+        char keyspace[MODEL_NAME_LEN_MAX + 1], column[sizeof "table_name=" + MODEL_NAME_LEN_MAX];
+        snprintf(keyspace, sizeof keyspace, "%.*s", BASE_SLICE_ARG(ks->name));
+        const bool is_virtual = system_count(rows_of("system_schema", "tables", keyspace)) == 0;
+        const char *listing = is_virtual ? "system_virtual_schema" : "system_schema";
+
+        ck_assert_uint_eq(system_count(rows_of(listing, "tables", keyspace)), ks->table_count);
+        for (size_t i = 0; i < ks->table_count; i++) {
+            snprintf(column, sizeof column, "table_name=%.*s", BASE_SLICE_ARG(ks->tables[i]->name));
+            system_row_with(rows_of(listing, "tables", keyspace), column, NULL);
+        }
+    }
 }
 
 TEST(ids_are_fixed)
