@@ -442,15 +442,15 @@ static void start_client(struct nodei_ipc_server *sharing)
     remove_client(conn);
 }
 
-/* Hangs up the channel of a client that has disconnected, to wake its thread. `peer_cred` is the
+/* Hangs up the channel of a client that has disconnected, to wake its thread. `wanted` is the
  * client's struct client_conn. The thread may already have ended and freed it, so the pointer is
  * looked up in the list first. */
-static void hang_up_client(struct nodei_ipc_server *sharing, const void *peer_cred)
+static void hang_up_client(struct nodei_ipc_server *sharing, const void *wanted)
 {
     pthread_mutex_lock(&sharing->mutex);
     struct client_conn *conn;
     LIST_FOREACH (conn, &sharing->clients, in_server)
-        if (conn == peer_cred && conn->channel.area)
+        if (conn == wanted && conn->channel.area)
             nodei_channel_hang_up(&conn->channel);
     pthread_mutex_unlock(&sharing->mutex);
 }
