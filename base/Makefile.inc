@@ -5,6 +5,8 @@ libbase_la_SOURCES = \
 	base/arena.h \
 	base/assert.h \
 	base/assert_locked.h \
+	base/base64.c \
+	base/base64.h \
 	base/bytes.c \
 	base/bytes.h \
 	base/checksum.c \

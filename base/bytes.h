@@ -40,6 +40,20 @@ static inline int base_slice_compare(struct base_slice a, struct base_slice b)
     return c ? c : (a.len > b.len) - (a.len < b.len);
 }
 bool base_slice_equal_nocase(struct base_slice a, struct base_slice b); /* ASCII only */
+/* Works like base_slice_equal(), in a time that depends only on the lengths. Use it for secrets. */
+bool base_slice_equal_in_constant_time(struct base_slice a, struct base_slice b);
+static inline bool base_slice_starts_with(struct base_slice text, const char *prefix)
+{
+    const size_t len = strlen(prefix);
+    return text.len >= len && (len == 0 || memcmp(text.data, prefix, len) == 0);
+}
+/* Returns whether *text starts with `prefix`, and if so removes that from it. */
+bool base_slice_take_prefix(struct base_slice *text, const char *prefix);
+/* Parses decimal digits without a sign or blanks. Returns false if `text` is empty, has another
+ * character or exceeds `max`. *out is then undefined. */
+BASE_MUST bool base_parse_u64(struct base_slice text, uint64_t max, uint64_t *out);
+/* Returns the number of characters in valid UTF-8. */
+size_t base_utf8_count(struct base_slice text);
 /* Returns the bytes before the first `separator`, and removes them and the separator from *rest.
  * If there is no separator, returns all of *rest and sets it to a slice whose `data` is NULL. */
 struct base_slice base_slice_cut(struct base_slice *rest, char separator);
@@ -60,7 +74,7 @@ struct base_buf {
     size_t cap;
     size_t len_max;
     struct base_arena *arena; /* allocator of the data; NULL for the heap */
-    uint32_t head;            /* bytes allocated before `data`, for a shared buffer's header */
+    uint32_t head;            /* bytes allocated before `data`, such as a shared header */
     int failure;              /* the first failure that base_buf_end() has yet to report */
 };
 
@@ -136,6 +150,11 @@ BASE_MUST static inline int base_buf_put_u8(struct base_buf *buf, uint8_t v)
 }
 BASE_MUST int base_buf_printf(struct base_buf *buf, const char *fmt, ...) BASE_PRINTF(2, 3);
 BASE_MUST int base_buf_vprintf(struct base_buf *buf, const char *fmt, va_list ap) BASE_PRINTF(2, 0);
+/* Makes `part` of the data in `from` the contents of `to`, without moving a byte. Slices into
+ * `part` stay valid, and belong to `to`. `from` becomes empty, and receives the former memory of
+ * `to` for reuse. Both keep their limits, and `part` must not exceed that of `to`. They must be
+ * plain heap buffers, and must not be passed to base_buf_take() afterwards. */
+void base_buf_hand_over(struct base_buf *to, struct base_buf *from, struct base_slice part);
 /* Transfers the data to the caller, which must free() it. The buffer is left empty. */
 void base_buf_take(struct base_buf *buf, uint8_t **data, size_t *len);
 
@@ -218,6 +237,10 @@ static inline bool base_is_digit(uint8_t c)
 static inline bool base_is_letter(uint8_t c)
 {
     return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
+}
+static inline uint8_t base_to_lower(uint8_t c)
+{
+    return c >= 'A' && c <= 'Z' ? c | 0x20 : c;
 }
 static inline void base_put_be16(uint8_t *p, uint16_t v)
 {

@@ -16,18 +16,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/base64.h"
+#include "base/scoped.h"
+
 enum { PATH_LEN_MAX = 4096, RANDOM_LEN = NET_TOKEN_BYTES, MAC_AT = 22 };
 
 static void encode_base64url(const uint8_t in[RANDOM_LEN], char out[NET_TOKEN_LEN + 1])
 {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-    for (int i = 0; i < NET_TOKEN_LEN; i++) {
-        int bit = i * 6;
-        unsigned pair =
-            (unsigned)in[bit / 8] << 8 | (bit / 8 + 1 < RANDOM_LEN ? in[bit / 8 + 1] : 0u);
-        out[i] = digits[pair >> (10 - bit % 8) & 63];
-    }
-    out[NET_TOKEN_LEN] = 0;
+    char text[BASE_BASE64_SIZE(RANDOM_LEN)];
+    BASE_AUTO_WIPE(text);
+    memcpy(out, text, base_base64_print(base_slice(in, RANDOM_LEN), text) + 1);
 }
 
 /* Atomically replaces `path` with a file of mode 0600 that contains `text`. */
@@ -174,6 +172,8 @@ static int sign_token(const struct net_secrets *secrets, char token[NET_TOKEN_LE
 {
     uint8_t mac[RANDOM_LEN];
     char text[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(mac);
+    BASE_AUTO_WIPE(text);
     if (!secrets || !secrets->len[0])
         return BASE_OK;
 
@@ -189,6 +189,8 @@ int net_token_open(const char *dir, const struct net_secrets *secrets, struct ba
                    char token[NET_TOKEN_LEN + 1], struct base_err *err)
 {
     char path[PATH_LEN_MAX], stored[NET_TOKEN_LEN + 1], expected[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(stored);
+    BASE_AUTO_WIPE(expected);
     net_token_generate(random, token);
     if ((size_t)snprintf(path, sizeof path, "%s/token", dir) >= sizeof path)
         return base_err_set(err, BASE_E_LIMIT, "the directory name is too long: %.100s…", dir);
@@ -212,6 +214,7 @@ int net_token_open(const char *dir, const struct net_secrets *secrets, struct ba
 int net_token_write(const char *path, const uint8_t bytes[NET_TOKEN_BYTES], struct base_err *err)
 {
     char text[NET_TOKEN_LEN + 1];
+    BASE_AUTO_WIPE(text);
     encode_base64url(bytes, text);
     return write_private_file(path, text, err);
 }
@@ -219,14 +222,8 @@ int net_token_write(const char *path, const uint8_t bytes[NET_TOKEN_BYTES], stru
 bool net_token_in_request(const struct net_http_request *request, const char *token)
 {
     struct base_slice header = net_http_header(request, "Authorization");
-    static const char scheme[] = "Bearer ";
-    size_t prefix = sizeof scheme - 1;
-    if (header.len != prefix + NET_TOKEN_LEN || memcmp(header.data, scheme, prefix) != 0)
-        return false;
-    unsigned differ = 0;
-    for (size_t i = 0; i < NET_TOKEN_LEN; i++)
-        differ |= (unsigned)(header.data[prefix + i] ^ (uint8_t)token[i]);
-    return differ == 0;
+    return base_slice_take_prefix(&header, "Bearer ") &&
+           base_slice_equal_in_constant_time(header, base_slice(token, NET_TOKEN_LEN));
 }
 
 /* Builds the path of the record that locates the token of this user's node at host:port. If `make`

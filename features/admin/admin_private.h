@@ -70,6 +70,11 @@ BASE_MUST int admini_snapshot_open(struct node *node, struct admini_snapshot *sn
 /* Returns whether the member at this index is in another data centre than its predecessor. */
 bool admini_begins_dc(const struct admini_snapshot *snapshot, size_t member);
 void admini_snapshot_close(struct admini_snapshot *snapshot); /* also accepts a zeroed snapshot */
+struct backup_topology;
+/* Sets *out to the snapshot's data centres, without `local_dc`. They are allocated in `arena`, and
+ * outlive the snapshot. Returns OK or NOMEM. */
+BASE_MUST int admini_snapshot_get_topology(const struct admini_snapshot *snapshot,
+                                           struct base_arena *arena, struct backup_topology *out);
 
 /* The context of one command invocation. The command writes the members of its result to `json`, in
  * which the dispatcher has opened an object. The dispatcher discards that output if the command
@@ -133,8 +138,6 @@ struct admini_loss {
     "; also quorum writes that only some survivors have, because a range movement or an "          \
     "upgrade is unfinished (to keep those, stop the clients first, and once the ranges have "      \
     "moved, run `ringlet repair -full` on every node before any other step)"
-/* Returns true if `host_id` is one of the `count` ids in `hosts`. */
-bool admini_hosts_contain(const struct base_uuid *hosts, size_t count, struct base_uuid host_id);
 /* Appends a line, which begins with a newline, for each keyspace whose replication factor follows
  * the size of the cluster and falls without the `lost` members. system_auth counts only if the node
  * requires authentication. call->cluster must have a ring. */
