@@ -105,29 +105,29 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
 static int translate_columns(struct vtabi_table *table, const struct sql_definition *definition,
                              struct base_slice *out, struct base_err *err)
 {
-    BASE_TRY(node_refresh_schema(table->link->session, false, err));
-    struct model_schema *schema = node_schema(table->link->node);
+    BASE_TRY(node_refresh_schema(table->site->session, false, err));
+    struct model_schema *schema = node_schema(table->site->node);
     int rc = sql_definition_resolve_types(&table->arena, definition, schema, out, err);
     model_schema_release(schema);
     return rc;
 }
 
 /* Returns true if the definition is in an attached database, takes its keyspace from that
- * database's name, and the store or cluster of the open link has no such keyspace. */
+ * database's name, and the store or cluster of the open site has no such keyspace. */
 static bool lacks_implied_keyspace(const struct vtabi_table *table,
                                    const struct sql_definition *definition)
 {
-    struct model_schema *schema = node_schema(table->link->node);
+    struct model_schema *schema = node_schema(table->site->node);
     const bool exists = model_schema_keyspace(schema, table->keyspace) != NULL;
     model_schema_release(schema);
     return !exists && definition->omits_keyspace &&
            !base_slice_equal(table->keyspace, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
 }
 
-/* Returns true if the definition is of the kind that owns its table. The link must be open. */
+/* Returns true if the definition is of the kind that owns its table. The site must be open. */
 static bool can_own_table(const struct vtabi_table *table, const struct sql_definition *definition)
 {
-    if (!table->is_anonymous || !vtabi_link_can(table->link, VTABI_OWN_TABLES))
+    if (!table->is_anonymous || !vtabi_site_can(table->site, VTABI_OWN_TABLES))
         return false;
     const char *file = vtabi_get_path(table->host->db, table->schema);
     return strcmp(table->schema, "main") == 0 || table->is_temporary ||
@@ -149,11 +149,11 @@ static int create_or_compare(struct vtabi_table *table, const struct sql_definit
         cql.sql_name = table->name;
         cql.sql_options = sql_definition_get_own_options(definition);
         if (!cql.refusal)
-            BASE_TRY(admin_create_keyspace(table->link->session, table->host->keyspace, err));
+            BASE_TRY(admin_create_keyspace(table->site->session, table->host->keyspace, err));
     }
 
     bool exists;
-    BASE_TRY(node_create_table(table->link->session, &cql, &exists, err));
+    BASE_TRY(node_create_table(table->site->session, &cql, &exists, err));
     if (!exists)
         return BASE_OK;
     if (table->is_mirrored && !vtabi_is_running(table->host->db, "CREATE VIRTUAL TABLE IF"))
@@ -168,12 +168,12 @@ static int create_or_compare(struct vtabi_table *table, const struct sql_definit
     return rc;
 }
 
-/* Opens the link. In the definition form, also creates or finds the CQL table. */
+/* Opens the site. In the definition form, also creates or finds the CQL table. */
 static int create_in_node(struct vtabi_table *table, struct sql_definition definition,
                           struct base_err *err)
 {
     /* A definition that can only attach an existing table must not create a store either. */
-    int rc = vtabi_link_open(table->link, NULL, 0, !definition.generator_error, err);
+    int rc = vtabi_site_open(table->site, NULL, 0, !definition.generator_error, err);
     if (rc == BASE_E_NOTFOUND && definition.generator_error)
         return base_err_set(err, BASE_E_INVALID, "%s", definition.generator_error);
     BASE_TRY(rc);
@@ -206,17 +206,17 @@ static int create_in_node(struct vtabi_table *table, struct sql_definition defin
     return rc;
 }
 
-/* Opens the link for xConnect. If the link is a cluster that is not connected yet and the shadow
+/* Opens the site for xConnect. If the site is a cluster that is not connected yet and the shadow
  * table records the columns, returns CLOSED instead, so that the caller declares the recorded
  * columns without any network I/O. A shadow table that lacks the collations is not enough, because
  * only the cluster can supply them. */
 static int connect_to_node(struct vtabi_table *table, const struct sql_definition *definition,
                            const struct vtabi_shadow *shadow, struct base_err *err)
 {
-    if (table->link->location && !table->link->node && shadow->count && !shadow->lacks_collations)
-        return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->link->dir);
+    if (table->site->location && !table->site->node && shadow->count && !shadow->lacks_collations)
+        return base_err_set(err, BASE_E_CLOSED, "%s is not connected yet", table->site->dir);
 
-    BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
+    BASE_TRY(vtabi_site_open(table->site, NULL, 0, false, err));
     if (!table->is_owned && can_own_table(table, definition))
         BASE_TRY(vtabi_owned_find_lost_record(table, err));
 
@@ -224,14 +224,14 @@ static int connect_to_node(struct vtabi_table *table, const struct sql_definitio
         return BASE_OK;
 
     table->keyspace = BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE);
-    struct model_schema *schema = node_schema(table->link->node);
-    const struct model_table *found = vtabi_owned_find(table, table->link, schema);
+    struct model_schema *schema = node_schema(table->site->node);
+    const struct model_table *found = vtabi_owned_find(table, table->site, schema);
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
     const bool is_misnamed = found && !base_slice_equal(found->name, base_slice_str(name.text));
     model_schema_release(schema);
 
-    if (is_misnamed || !table->link->is_recovered)
-        vtabi_owned_recover(table->link, table->schema);
+    if (is_misnamed || !table->site->is_recovered)
+        vtabi_owned_recover(table->site, table->schema);
     return BASE_OK;
 }
 
@@ -258,23 +258,23 @@ static void append_spelling_suggestion(const struct vtabi_table *table,
                                        struct base_err *err)
 {
     struct model_schema *schema =
-        table->link && table->link->node ? node_schema(table->link->node) : NULL;
+        table->site && table->site->node ? node_schema(table->site->node) : NULL;
     sql_definition_suggest_spelling(definition, schema, err);
     model_schema_release(schema);
 }
 
-/* Sets the link of a table that is being created or connected, unless it has no access to it. */
-static int resolve_initial_link(struct vtabi_table *table, bool create, struct base_err *err)
+/* Sets the site of a table that is being created or connected, unless it has no access to it. */
+static int resolve_initial_site(struct vtabi_table *table, bool create, struct base_err *err)
 {
-    struct vtabi_link *link;
-    BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
-    if (create && table->node_spec.len && link->origin < VTABI_ORIGIN_CREATE)
-        link->origin = VTABI_ORIGIN_CREATE;
-    const enum vtabi_access access = vtabi_get_access(link, table->schema);
+    struct vtabi_site *site;
+    BASE_TRY(vtabi_host_resolve_table_site(table, &site, err));
+    if (create && table->node_spec.len && site->origin < VTABI_ORIGIN_CREATE)
+        site->origin = VTABI_ORIGIN_CREATE;
+    const enum vtabi_access access = vtabi_get_access(site, table->schema);
     if (access == VTABI_ACCESS_NONE || (access == VTABI_ACCESS_DIRECT && !table->node_spec.len))
-        return vtabi_refuse_access(link, err);
-    table->link = link;
-    table->may_use_link = access == VTABI_ACCESS_FULL;
+        return vtabi_refuse_access(site, err);
+    table->site = site;
+    table->may_use_site = access == VTABI_ACCESS_FULL;
     table->is_direct_only = access == VTABI_ACCESS_DIRECT;
     return BASE_OK;
 }
@@ -293,7 +293,7 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
     for (int i = 0; i < recorded.count; i++)
         recorded.lacks_collations |= model_sql_is_datetime_us(recorded.columns[i].type);
 
-    int rc = resolve_initial_link(table, create, err);
+    int rc = resolve_initial_site(table, create, err);
     if (rc == BASE_OK && create)
         rc = create_in_node(table, *definition, err);
     else if (rc == BASE_OK)
@@ -309,7 +309,7 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
         table->declared = recorded.columns;
         table->column_count = recorded.count;
         rc = BASE_OK;
-    } else if (rc == BASE_E_NOTFOUND && table->link && table->link->node) {
+    } else if (rc == BASE_E_NOTFOUND && table->site && table->site->node) {
         /* The CQL table was dropped, and a database without a file has no shadow table. SQLite
          * cannot drop a table that it cannot connect, so a placeholder is declared. */
         table->column_count = 1;
@@ -329,8 +329,8 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
 static bool is_self_contained(const struct vtabi_table *table)
 {
     const char *file = vtabi_get_path(table->host->db, table->schema);
-    return table->link && table->link->node && !table->node_spec.len &&
-           !table->host->default_link && (file || strcmp(table->schema, "main") == 0);
+    return table->site && table->site->node && !table->node_spec.len &&
+           !table->host->default_site && (file || strcmp(table->schema, "main") == 0);
 }
 
 /* Sets the keyspace of a definition that names none. One in a file means the same table on every
@@ -435,12 +435,12 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
 }
 
 /* Keeps a script that goes on after a failed CREATE from dropping the table that it was rebuilding.
- * A transaction needs an open link for that, which a refused definition may not have yet. */
+ * A transaction needs an open site for that, which a refused definition may not have yet. */
 static void note_failed_create(struct vtabi_table *table)
 {
-    if (!table->link && !sqlite3_get_autocommit(table->host->db) &&
-        resolve_initial_link(table, false, NULL) == BASE_OK)
-        (void)!vtabi_link_open(table->link, NULL, 0, false, NULL);
+    if (!table->site && !sqlite3_get_autocommit(table->host->db) &&
+        resolve_initial_site(table, false, NULL) == BASE_OK)
+        (void)!vtabi_site_open(table->site, NULL, 0, false, NULL);
     vtabi_txn_note_failed_copy(table);
 }
 
@@ -484,7 +484,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
         (void)sqlite3_vtab_config(db, SQLITE_VTAB_DIRECTONLY);
     } else if (is_self_contained(table)) {
         (void)sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
-        table->innocuous_link = table->link;
+        table->innocuous_site = table->site;
     }
 
     *out = &table->base;
@@ -534,12 +534,12 @@ static int module_disconnect(sqlite3_vtab *vtab)
     return SQLITE_OK;
 }
 
-/* Returns INVALID for the RENAME of a table in the cluster `link`. After a DROP it is the last step
+/* Returns INVALID for the RENAME of a table in the cluster `site`. After a DROP it is the last step
  * of a rebuild, whose other steps must then not commit. */
-static int refuse_rename(const struct vtabi_table *table, struct vtabi_link *link,
+static int refuse_rename(const struct vtabi_table *table, struct vtabi_site *site,
                          struct base_err *err)
 {
-    link->has_refused_rebuild |= link->has_dropped;
+    site->has_refused_rebuild |= site->has_dropped;
     return base_err_set(err, BASE_E_INVALID, "cannot rename table %s: " VTABI_NO_REBUILD,
                         table->name);
 }
@@ -548,19 +548,19 @@ static int refuse_rename(const struct vtabi_table *table, struct vtabi_link *lin
  * DROP only detaches the table, and RENAME is refused. */
 static int change_owned_table(struct vtabi_table *table, const char *name, struct base_err *err)
 {
-    struct vtabi_link *link;
-    BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
-    const bool is_open = !link->location &&
-                         vtabi_get_access(link, table->schema) != VTABI_ACCESS_NONE &&
-                         vtabi_link_open(link, NULL, 0, false, NULL) == BASE_OK;
-    const bool is_cluster = link->location || (is_open && !vtabi_link_can(link, VTABI_OWN_TABLES));
+    struct vtabi_site *site;
+    BASE_TRY(vtabi_host_resolve_table_site(table, &site, err));
+    const bool is_open = !site->location &&
+                         vtabi_get_access(site, table->schema) != VTABI_ACCESS_NONE &&
+                         vtabi_site_open(site, NULL, 0, false, NULL) == BASE_OK;
+    const bool is_cluster = site->location || (is_open && !vtabi_site_can(site, VTABI_OWN_TABLES));
     if (is_cluster && name)
-        return refuse_rename(table, link, err);
+        return refuse_rename(table, site, err);
     if (is_cluster)
         return vtabi_owned_detach(table, err);
 
-    const bool may_change = is_open && vtabi_check_files_writable(link, NULL) == BASE_OK;
-    return vtabi_owned_change(table, may_change ? link : NULL, name, err);
+    const bool may_change = is_open && vtabi_check_files_writable(site, NULL) == BASE_OK;
+    return vtabi_owned_change(table, may_change ? site : NULL, name, err);
 }
 
 /* Implements xDestroy. It refuses to detach a table that the current transaction has written.
@@ -571,7 +571,7 @@ static int module_destroy(sqlite3_vtab *vtab)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
     if (table->joined && table->wrote && !table->is_mirrored &&
-        !(table->is_owned && vtabi_link_can(table->link, VTABI_OWN_TABLES)))
+        !(table->is_owned && vtabi_site_can(table->site, VTABI_OWN_TABLES)))
         return SQLITE_LOCKED;
 
     int rc = vtabi_txn_prepare_drop(table, &err);
@@ -600,10 +600,10 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err = {0};
-    struct vtabi_link *link = table->link;
-    if (!table->is_renamable && link &&
-        (link->location || (link->node && !vtabi_link_can(link, VTABI_OWN_TABLES))))
-        return vtabi_report_status(vtab, refuse_rename(table, link, &err), &err);
+    struct vtabi_site *site = table->site;
+    if (!table->is_renamable && site &&
+        (site->location || (site->node && !vtabi_site_can(site, VTABI_OWN_TABLES))))
+        return vtabi_report_status(vtab, refuse_rename(table, site, &err), &err);
 
     if (!table->is_renamable && !table->is_owned) {
         base_err_set(&err, BASE_E_INVALID,
@@ -640,18 +640,18 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
 static int prepare_for_writes(struct vtabi_table *table, struct base_err *err)
 {
     BASE_TRY(vtabi_table_bind(table, err));
-    BASE_TRY(vtabi_check_files_writable(table->link, err));
-    BASE_TRY(node_enable_writes(table->link->node, err));
-    if (BASE_UNLIKELY(table->link->drops != NULL))
+    BASE_TRY(vtabi_check_files_writable(table->site, err));
+    BASE_TRY(node_enable_writes(table->site->node, err));
+    if (BASE_UNLIKELY(table->site->drops != NULL))
         BASE_TRY(vtabi_owned_check_alias(table, err));
 
     if (BASE_UNLIKELY(table->binding->has_unusable_constraints))
         BASE_TRY(vtabi_load_constraints(table, table->binding, err));
     if (BASE_UNLIKELY(table->definition_to_store.len) && vtabi_store_definition(table))
-        vtabi_store_definitions(table->link, table->schema);
+        vtabi_store_definitions(table->site, table->schema);
 
     if (!table->has_warned &&
-        (table->has_warned = node_describe_floor(table->link->node, table->binding->table, err)))
+        (table->has_warned = node_describe_floor(table->site->node, table->binding->table, err)))
         sqlite3_log(SQLITE_WARNING, "ringlet: %s", base_err_text(err));
     return BASE_OK;
 }
@@ -723,7 +723,7 @@ static int module_begin(sqlite3_vtab *vtab)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     table->write_usage = (struct vtabi_usage){0};
     if (sqlite3_get_autocommit(table->host->db))
-        vtabi_usage_begin(&table->write_usage, table->link);
+        vtabi_usage_begin(&table->write_usage, table->site);
 
     if (table->alias)
         BASE_TRY(check_alias(table, vtabi_alias_check_write, true));
@@ -737,7 +737,7 @@ static int module_sync(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     if (!table->write_usage.began_ns && table->write_usage.rows)
-        vtabi_usage_begin(&table->write_usage, table->link);
+        vtabi_usage_begin(&table->write_usage, table->site);
     return vtabi_txn_sync(vtab);
 }
 
@@ -774,7 +774,7 @@ static int module_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sql
         !(table->wrote && sqlite3_get_autocommit(table->host->db))) {
         struct base_err err;
         base_err_clear(&err);
-        rc = vtabi_report_status(vtab, vtabi_mixed_check_write(table->link, argc == 1, &err), &err);
+        rc = vtabi_report_status(vtab, vtabi_mixed_check_write(table->site, argc == 1, &err), &err);
     }
     if (rc == SQLITE_OK)
         rc = vtabi_update(vtab, argc, argv, rowid);
@@ -791,15 +791,15 @@ static int module_check_integrity(sqlite3_vtab *vtab, const char *schema, const 
                                   int flags, char **problem)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     struct base_err err = {0};
     (void)flags; /* quick_check reads every page of an ordinary table, too */
-    int rc = vtabi_host_resolve_table_link(table, &link, &err);
-    if (rc == BASE_OK && link->location)
+    int rc = vtabi_host_resolve_table_site(table, &site, &err);
+    if (rc == BASE_OK && site->location)
         return SQLITE_OK;
     if (rc == BASE_OK && (rc = vtabi_table_bind_for_plan(table, &err)) == BASE_OK) {
         struct vtabi_binding *binding = vtabi_binding_acquire(table->binding);
-        rc = vtabi_verify_table(table->link->session, binding->table, &err);
+        rc = vtabi_verify_table(table->site->session, binding->table, &err);
         vtabi_binding_release(binding);
     }
     if (rc == BASE_OK || rc == BASE_E_INTERRUPTED || rc == BASE_E_NOMEM)

@@ -81,7 +81,7 @@ static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *key
         rename_type(keyspace->types[i].type, keyspace->name);
     }
 
-    struct model_schema *existing = node_schema(target->default_link->node);
+    struct model_schema *existing = node_schema(target->default_site->node);
     for (size_t i = 0; i < keyspace->table_count; i++) {
         struct model_table *table = EDIT(model_table, keyspace->tables[i]);
         table->keyspace = keyspace->name;
@@ -89,7 +89,7 @@ static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *key
             const struct model_type *type = table->columns[c].type;
             rename_type(type, keyspace->name);
             plan->needs_all_replicas |=
-                is_resumed && node_is_foreign(target->default_link->node) &&
+                is_resumed && node_is_foreign(target->default_site->node) &&
                 (type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_COUNTER);
         }
         note(&plan->obstacles,
@@ -219,20 +219,20 @@ int vtab_plan_move(sqlite3 *source, sqlite3 *target, bool has_store, bool is_res
                    struct vtab_move_plan *plan, struct base_err *err)
 {
     struct vtabi_host *from = vtabi_host_find(source), *to = vtabi_host_find(target);
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     model_schema_release(plan->schema);
     plan->schema = NULL;
     base_buf_init_in_arena(&plan->obstacles, &plan->arena, VTABI_BUF_MAX);
     plan->losses = plan->obstacles;
 
-    plan->to = to->default_link->session;
+    plan->to = to->default_site->session;
     BASE_TRY(node_refresh_schema(plan->to, true, err));
     BASE_TRY(vtabi_exec(source, err, "PRAGMA main.table_list")); /* connects the virtual tables */
 
     if (has_store) {
-        BASE_TRY(vtabi_host_open_default_link(from, false, &link, err));
-        vtabi_store_definitions(link, "main");
-        plan->from = link->session;
+        BASE_TRY(vtabi_host_open_default_site(from, false, &site, err));
+        vtabi_store_definitions(site, "main");
+        plan->from = site->session;
         BASE_TRY(plan_store(plan, to, is_resumed, err));
     }
 

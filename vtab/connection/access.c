@@ -2,11 +2,11 @@
  * with which credentials. docs/security.md states the rules; this file is their only
  * implementation.
  *
- * The host is the extension's state for one SQLite connection. A link is a data directory or
+ * The host is the extension's state for one SQLite connection. A site is a data directory or
  * cluster as one SQLite connection uses it.
  *
  * A definition is untrusted, because it may come from a database file of unknown origin. Statements
- * that the application executes are trusted, and what they name is recorded on the link (see enum
+ * that the application executes are trusted, and what they name is recorded on the site (see enum
  * vtabi_origin). Access only grows during the life of a connection, so callers may cache a positive
  * result. */
 #include "vtab/pages/vfs.h"
@@ -17,59 +17,59 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-/* Returns the link on which the application has called ringlet_connect() with a URL that covers
- * this link's location, or NULL. That call grants access to the cluster. A link that names the same
+/* Returns the site on which the application has called ringlet_connect() with a URL that covers
+ * this site's location, or NULL. That call grants access to the cluster. A site that names the same
  * user is preferred. */
-static const struct vtabi_link *find_grant(const struct vtabi_link *link)
+static const struct vtabi_site *find_grant(const struct vtabi_site *site)
 {
-    const struct vtabi_link *found = NULL;
-    if (link->origin == VTABI_ORIGIN_FUNCTION)
-        return link;
-    for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
+    const struct vtabi_site *found = NULL;
+    if (site->origin == VTABI_ORIGIN_FUNCTION)
+        return site;
+    for (const struct vtabi_site *other = site->host->sites; other; other = other->next) {
         if (other->origin != VTABI_ORIGIN_FUNCTION || !other->location ||
-            !node_location_covers(other->location, link->location))
+            !node_location_covers(other->location, site->location))
             continue;
-        if (strcmp(other->location->user, link->location->user) == 0)
+        if (strcmp(other->location->user, site->location->user) == 0)
             return other;
         found = other;
     }
     return found;
 }
 
-bool vtabi_is_own_directory(const struct vtabi_link *link, const char *schema)
+bool vtabi_is_own_directory(const struct vtabi_site *site, const char *schema)
 {
-    const char *file = vtabi_host_get_database_file(link->host, schema);
+    const char *file = vtabi_host_get_database_file(site->host, schema);
     char path[VTABI_PATH_SIZE];
     struct stat st;
     return file && snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) < (int)sizeof path &&
            !(lstat(path, &st) == 0 && S_ISLNK(st.st_mode)) &&
-           vtabi_is_same_directory(path, link->dir);
+           vtabi_is_same_directory(path, site->dir);
 }
 
-enum vtabi_access vtabi_get_access(const struct vtabi_link *link, const char *schema)
+enum vtabi_access vtabi_get_access(const struct vtabi_site *site, const char *schema)
 {
-    if (link->location) {
-        if (find_grant(link) || node_allow_list_has_location(link->location))
+    if (site->location) {
+        if (find_grant(site) || node_allow_list_has_location(site->location))
             return VTABI_ACCESS_FULL;
-        return node_location_is_loopback(link->location) ? VTABI_ACCESS_DIRECT : VTABI_ACCESS_NONE;
+        return node_location_is_loopback(site->location) ? VTABI_ACCESS_DIRECT : VTABI_ACCESS_NONE;
     }
-    if (link->temporary || link->origin == VTABI_ORIGIN_FUNCTION ||
-        vtabi_is_own_directory(link, schema) || node_allow_list_has_directory(link->dir))
+    if (site->temporary || site->origin == VTABI_ORIGIN_FUNCTION ||
+        vtabi_is_own_directory(site, schema) || node_allow_list_has_directory(site->dir))
         return VTABI_ACCESS_FULL;
-    return link->origin == VTABI_ORIGIN_CREATE ? VTABI_ACCESS_DIRECT : VTABI_ACCESS_NONE;
+    return site->origin == VTABI_ORIGIN_CREATE ? VTABI_ACCESS_DIRECT : VTABI_ACCESS_NONE;
 }
 
-int vtabi_refuse_access(const struct vtabi_link *link, struct base_err *err)
+int vtabi_refuse_access(const struct vtabi_site *site, struct base_err *err)
 {
-    if (link->location)
+    if (site->location)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "a stored table definition is not allowed to connect to %s; call "
                             "ringlet_connect() with that URL first, or add it to " VTABI_ALLOW_LIST,
-                            link->dir);
+                            site->dir);
     return base_err_set(err, BASE_E_UNAUTHORIZED,
                         "%s is not this database's own data directory, or is a symbolic link; call "
                         "ringlet_open() with this path first, or add it to " VTABI_ALLOW_LIST,
-                        link->dir);
+                        site->dir);
 }
 
 /* Tests whether the virtual table `name` is one of ours, connecting it if necessary. */
@@ -119,14 +119,14 @@ static bool is_direct_only_enforced(struct vtabi_host *host, const char *schema)
     return enforced && rc == SQLITE_DONE && count > 0;
 }
 
-int vtabi_check_access(const struct vtabi_table *table, const struct vtabi_link *link,
+int vtabi_check_access(const struct vtabi_table *table, const struct vtabi_site *site,
                        struct base_err *err)
 {
-    const enum vtabi_access access = vtabi_get_access(link, table->schema);
+    const enum vtabi_access access = vtabi_get_access(site, table->schema);
     if (access == VTABI_ACCESS_FULL || (access == VTABI_ACCESS_DIRECT && table->is_direct_only &&
                                         is_direct_only_enforced(table->host, table->schema)))
         return BASE_OK;
-    return base_err_wrap(err, vtabi_refuse_access(link, err), "table %s", table->name);
+    return base_err_wrap(err, vtabi_refuse_access(site, err), "table %s", table->name);
 }
 
 /* Tests whether `name` occurs in `text`, other than as the start of a longer name. */
@@ -216,10 +216,10 @@ int vtabi_check_admin(const struct vtabi_host *host, const char *what, struct ba
     return BASE_OK;
 }
 
-struct node_credentials vtabi_get_credentials(const struct vtabi_link *link)
+struct node_credentials vtabi_get_credentials(const struct vtabi_site *site)
 {
-    const struct vtabi_link *grant = find_grant(link);
-    if (grant && strcmp(grant->location->user, link->location->user) == 0)
+    const struct vtabi_site *grant = find_grant(site);
+    if (grant && strcmp(grant->location->user, site->location->user) == 0)
         return (struct node_credentials){.secret_file = grant->options[VTABI_CONNECT_SECRET],
                                          .ca = grant->options[VTABI_CONNECT_CA],
                                          .certificate = grant->options[VTABI_CONNECT_CERTIFICATE],
@@ -229,16 +229,16 @@ struct node_credentials vtabi_get_credentials(const struct vtabi_link *link)
     /* The application has not connected as this user, so it passes on no secrets. The CA
      * certificate is not secret, and other users of the same server need it too. */
     return (struct node_credentials){.ca = grant ? grant->options[VTABI_CONNECT_CA] : NULL,
-                                     .uses_environment = link->origin == VTABI_ORIGIN_CREATE ||
-                                                         node_allow_list_has_login(link->location)};
+                                     .uses_environment = site->origin == VTABI_ORIGIN_CREATE ||
+                                                         node_allow_list_has_login(site->location)};
 }
 
 /* Tests whether xConnect might now declare the table with fewer restrictions. */
 static bool has_outdated_flags(const struct vtabi_table *table)
 {
     if (table->is_direct_only)
-        return vtabi_get_access(table->link, table->schema) == VTABI_ACCESS_FULL;
-    return !table->node_spec.len && !table->innocuous_link && !table->host->default_link;
+        return vtabi_get_access(table->site, table->schema) == VTABI_ACCESS_FULL;
+    return !table->node_spec.len && !table->innocuous_site && !table->host->default_site;
 }
 
 void vtabi_reconnect_tables(struct vtabi_host *host)

@@ -1,14 +1,14 @@
-/* Per-connection state: resolves data directories and clusters to links, and opens and closes their
+/* Per-connection state: resolves data directories and clusters to sites, and opens and closes their
  * nodes.
  *
- * The host is the extension's state for one SQLite connection. A link is a data directory or
+ * The host is the extension's state for one SQLite connection. A site is a data directory or
  * cluster as one SQLite connection uses it. It holds the node, a session and the transaction.
  *
  * 1. A node is opened at first use. The registry of open nodes belongs to node/, so connections to
  *    the same directory share one node.
- * 2. A child of fork() keeps its links, except that it must not touch a temporary node that the
+ * 2. A child of fork() keeps its sites, except that it must not touch a temporary node that the
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
- * 3. Links live as long as the host. Only their nodes are opened and closed. */
+ * 3. Sites live as long as the host. Only their nodes are opened and closed. */
 #include "base/consistency.h"
 #include "base/scoped.h"
 #include "features/admin/admin.h"
@@ -71,51 +71,51 @@ void vtabi_host_acquire(struct vtabi_host *host)
     host->refs++;
 }
 
-struct node_read *vtabi_link_take_read(struct vtabi_link *link)
+struct node_read *vtabi_site_take_read(struct vtabi_site *site)
 {
-    return link->spare_read_count ? link->spare_reads[--link->spare_read_count] : NULL;
+    return site->spare_read_count ? site->spare_reads[--site->spare_read_count] : NULL;
 }
 
-void vtabi_link_release_read(struct vtabi_link *link, struct node_read *read)
+void vtabi_site_release_read(struct vtabi_site *site, struct node_read *read)
 {
     node_read_close(read);
-    if (read && link->spare_read_count < BASE_COUNT(link->spare_reads))
-        link->spare_reads[link->spare_read_count++] = read;
+    if (read && site->spare_read_count < BASE_COUNT(site->spare_reads))
+        site->spare_reads[site->spare_read_count++] = read;
     else
         node_read_free(read);
 }
 
-/* Closes the link's node and frees its session and cached reads. No cursor may be using the
- * link. */
-static void link_close(struct vtabi_link *link)
+/* Closes the site's node and frees its session and cached reads. No cursor may be using the
+ * site. */
+static void site_close(struct vtabi_site *site)
 {
-    if (!link->node)
+    if (!site->node)
         return;
-    if (!node_is_forked(link->node)) {
-        node_read_free(link->probe);
-        for (unsigned i = 0; i < link->spare_read_count; i++)
-            node_read_free(link->spare_reads[i]);
-        node_session_free(link->session);
-        node_release(link->node);
+    if (!node_is_forked(site->node)) {
+        node_read_free(site->probe);
+        for (unsigned i = 0; i < site->spare_read_count; i++)
+            node_read_free(site->spare_reads[i]);
+        node_session_free(site->session);
+        node_release(site->node);
     }
-    BASE_ASSERT(link->cursor_count == 0); /* README.md, invariant 2 */
-    link->probe = NULL;
-    link->spare_read_count = 0;
-    link->session = NULL;
-    link->node = NULL;
-    link->is_recovered = false;
+    BASE_ASSERT(site->cursor_count == 0); /* README.md, invariant 2 */
+    site->probe = NULL;
+    site->spare_read_count = 0;
+    site->session = NULL;
+    site->node = NULL;
+    site->is_recovered = false;
 }
 
-static void link_free(struct vtabi_link *link)
+static void site_free(struct vtabi_site *site)
 {
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++)
-        sqlite3_free(link->options[i]);
-    vtabi_owned_free(link);
-    base_buf_fini(&link->copied_ids);
-    sqlite3_free(link->participant);
-    sqlite3_free(link->location);
-    sqlite3_free(link->dir);
-    sqlite3_free(link);
+        sqlite3_free(site->options[i]);
+    vtabi_owned_free(site);
+    base_buf_fini(&site->copied_ids);
+    sqlite3_free(site->participant);
+    sqlite3_free(site->location);
+    sqlite3_free(site->dir);
+    sqlite3_free(site);
 }
 
 static void free_forecaster(struct vtabi_forecaster *forecaster)
@@ -146,14 +146,14 @@ void vtabi_host_release(void *arg)
 
     BASE_ASSERT(!host->tables); /* README.md, invariant 1 */
     vtabi_partitioned_free(host);
-    while (host->links) {
-        struct vtabi_link *link = host->links;
-        host->links = link->next;
-        BASE_ASSERT(link->cursor_count == 0);
-        link_close(link);
-        if (link->temporary && link->creator == getpid())
-            (void)rmdir(link->dir); /* the node has removed it, unless it was never opened */
-        link_free(link);
+    while (host->sites) {
+        struct vtabi_site *site = host->sites;
+        host->sites = site->next;
+        BASE_ASSERT(site->cursor_count == 0);
+        site_close(site);
+        if (site->temporary && site->creator == getpid())
+            (void)rmdir(site->dir); /* the node has removed it, unless it was never opened */
+        site_free(site);
     }
     if (host->forecaster)
         free_forecaster(host->forecaster);
@@ -239,7 +239,7 @@ bool vtabi_host_reset_schema(struct vtabi_host *host)
     return rc == BASE_OK;
 }
 
-/* Finding links. */
+/* Finding sites. */
 
 const char *vtabi_host_get_database_file(const struct vtabi_host *host, const char *schema)
 {
@@ -254,66 +254,66 @@ bool vtabi_is_same_directory(const char *a, const char *b)
            (stat(a, &x) == 0 && stat(b, &y) == 0 && x.st_dev == y.st_dev && x.st_ino == y.st_ino);
 }
 
-/* Adds a link named `dir`, which it copies, as it does `location` unless that is NULL. */
-static int add_link(struct vtabi_host *host, const char *dir, const struct node_location *location,
-                    struct vtabi_link **out, struct base_err *err)
+/* Adds a site named `dir`, which it copies, as it does `location` unless that is NULL. */
+static int add_site(struct vtabi_host *host, const char *dir, const struct node_location *location,
+                    struct vtabi_site **out, struct base_err *err)
 {
-    struct vtabi_link *link = sqlite3_malloc64(sizeof *link);
-    if (!link)
+    struct vtabi_site *site = sqlite3_malloc64(sizeof *site);
+    if (!site)
         return base_err_no_memory(err, NULL);
-    *link = (struct vtabi_link){.next = host->links,
+    *site = (struct vtabi_site){.next = host->sites,
                                 .host = host,
                                 .dir = sqlite3_mprintf("%s", dir),
                                 .location = location ? sqlite3_malloc64(sizeof *location) : NULL};
-    base_buf_init(&link->copied_ids, VTABI_BUF_MAX);
-    if (!link->dir || (location && !link->location)) {
-        link_free(link);
+    base_buf_init(&site->copied_ids, VTABI_BUF_MAX);
+    if (!site->dir || (location && !site->location)) {
+        site_free(site);
         return base_err_no_memory(err, NULL);
     }
     if (location)
-        *link->location = *location;
-    *out = host->links = link;
+        *site->location = *location;
+    *out = host->sites = site;
     return BASE_OK;
 }
 
-/* Returns the link for the cluster in *out, adding it if necessary. */
-static int find_cluster_link(struct vtabi_host *host, const struct node_location *location,
-                             struct vtabi_link **out, struct base_err *err)
+/* Returns the site for the cluster in *out, adding it if necessary. */
+static int find_cluster_site(struct vtabi_host *host, const struct node_location *location,
+                             struct vtabi_site **out, struct base_err *err)
 {
-    for (*out = host->links; *out; *out = (*out)->next)
+    for (*out = host->sites; *out; *out = (*out)->next)
         if ((*out)->location && strcmp((*out)->dir, location->url) == 0)
             return BASE_OK;
-    return add_link(host, location->url, location, out, err);
+    return add_site(host, location->url, location, out, err);
 }
 
-/* Returns the link for the directory in *out, adding it if necessary. Symbolic links are resolved
+/* Returns the site for the directory in *out, adding it if necessary. Symbolic links are resolved
  * here, so that the path that is checked is also the one that is opened. A directory that does not
  * exist yet keeps its spelling. */
-static int find_directory_link(struct vtabi_host *host, const char *path, struct vtabi_link **out,
+static int find_directory_site(struct vtabi_host *host, const char *path, struct vtabi_site **out,
                                struct base_err *err)
 {
     char resolved[PATH_MAX];
     const char *dir = realpath(path, resolved) ? resolved : path;
-    for (*out = host->links; *out; *out = (*out)->next)
+    for (*out = host->sites; *out; *out = (*out)->next)
         if (!(*out)->location && vtabi_is_same_directory((*out)->dir, dir))
             return BASE_OK;
-    return add_link(host, dir, NULL, out, err);
+    return add_site(host, dir, NULL, out, err);
 }
 
-/* Returns the link for the temporary directory that all in-memory databases of a connection share,
+/* Returns the site for the temporary directory that all in-memory databases of a connection share,
  * creating it if necessary. */
-static int find_temporary_link(struct vtabi_host *host, struct vtabi_link **out,
+static int find_temporary_site(struct vtabi_host *host, struct vtabi_site **out,
                                struct base_err *err)
 {
     const char *root = getenv("TMPDIR");
     char dir[VTABI_PATH_SIZE];
-    for (*out = host->links; *out; *out = (*out)->next)
+    for (*out = host->sites; *out; *out = (*out)->next)
         if ((*out)->temporary)
             return BASE_OK;
     snprintf(dir, sizeof dir, "%s/ringlet-XXXXXX", root && root[0] ? root : "/tmp");
     if (!mkdtemp(dir))
         return base_err_errno(err, "temporary directory", dir);
-    const int rc = add_link(host, dir, NULL, out, err);
+    const int rc = add_site(host, dir, NULL, out, err);
     if (rc == BASE_OK) {
         (*out)->temporary = true;
         (*out)->creator = getpid();
@@ -335,9 +335,9 @@ static char *build_path(const char *file, struct base_slice node_spec)
     return sqlite3_mprintf("%.*s/%.*s", (int)(slash - file), file, BASE_SLICE_ARG(node_spec));
 }
 
-/* Implements vtabi_host_resolve_table_link() for the option `node_spec` of a table in `schema`. */
-static int resolve_link(struct vtabi_host *host, const char *schema, struct base_slice node_spec,
-                        struct vtabi_link **out, struct base_err *err)
+/* Implements vtabi_host_resolve_table_site() for the option `node_spec` of a table in `schema`. */
+static int resolve_site(struct vtabi_host *host, const char *schema, struct base_slice node_spec,
+                        struct vtabi_site **out, struct base_err *err)
 {
     const char *file = vtabi_host_get_database_file(host, schema);
     *out = NULL;
@@ -352,28 +352,28 @@ static int resolve_link(struct vtabi_host *host, const char *schema, struct base
     if (node_is_url(node_spec)) {
         BASE_SCOPED(struct node_location, location, 1, err);
         BASE_TRY(node_location_parse(node_spec, location, err));
-        return find_cluster_link(host, location, out, err);
+        return find_cluster_site(host, location, out, err);
     }
 
-    if (node_spec.len == 0 && host->default_link) {
-        *out = host->default_link;
+    if (node_spec.len == 0 && host->default_site) {
+        *out = host->default_site;
         return BASE_OK;
     }
     if (node_spec.len == 0 && !file)
-        return find_temporary_link(host, out, err);
+        return find_temporary_site(host, out, err);
 
     char *path = build_path(file, node_spec);
     char *name = vtabi_strdup(node_spec);
     int rc =
         path && name ? backup_check_directory_name(name, path, err) : base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
-        rc = find_directory_link(host, path, out, err);
+        rc = find_directory_site(host, path, out, err);
     sqlite3_free(name);
     sqlite3_free(path);
     return rc;
 }
 
-int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_link **out,
+int vtabi_host_resolve_table_site(const struct vtabi_table *table, struct vtabi_site **out,
                                   struct base_err *err)
 {
     if (vtabi_file_find(table->host->db, table->schema))
@@ -383,9 +383,9 @@ int vtabi_host_resolve_table_link(const struct vtabi_table *table, struct vtabi_
             "table in temp, or on a connection to its keyspace",
             table->schema, table->name);
     if (table->is_temporary && !table->node_spec.len &&
-        (!table->host->default_link || table->host->keyspace[0]))
-        return find_temporary_link(table->host, out, err);
-    return resolve_link(table->host, table->schema, table->node_spec, out, err);
+        (!table->host->default_site || table->host->keyspace[0]))
+        return find_temporary_site(table->host, out, err);
+    return resolve_site(table->host, table->schema, table->node_spec, out, err);
 }
 
 /* Returns true if the connection was interrupted. SQLite checks that only between rows, so a long
@@ -436,73 +436,73 @@ int vtabi_host_retry_while_busy(struct vtabi_host *host,
  *  2. Every other store and every cluster is read-only if the main database is.
  *  3. PRAGMA query_only makes all of them read-only. */
 
-/* Tests whether the link is the store beside a database file, however its path is spelled. */
-static bool is_store_of(const struct vtabi_link *link, const char *schema)
+/* Tests whether the site is the store beside a database file, however its path is spelled. */
+static bool is_store_of(const struct vtabi_site *site, const char *schema)
 {
-    const char *file = vtabi_get_path(link->host->db, schema);
+    const char *file = vtabi_get_path(site->host->db, schema);
     char path[VTABI_PATH_SIZE];
-    if (link->location || !file ||
+    if (site->location || !file ||
         snprintf(path, sizeof path, "%s" VTABI_STORE_SUFFIX, file) >= (int)sizeof path)
         return false;
-    return vtabi_is_same_directory(path, link->dir);
+    return vtabi_is_same_directory(path, site->dir);
 }
 
-/* Returns the name of the database that makes the link read-only, or NULL (rules 1 and 2 above).
+/* Returns the name of the database that makes the site read-only, or NULL (rules 1 and 2 above).
  * The store of a writable database file is writable even if the main database is not. */
-static const char *find_read_only_schema(const struct vtabi_link *link)
+static const char *find_read_only_schema(const struct vtabi_site *site)
 {
-    sqlite3 *db = link->host->db;
+    sqlite3 *db = site->host->db;
     const char *schema, *found = sqlite3_db_readonly(db, "main") == 1 ? "main" : NULL;
     for (int i = 2; !found && (schema = vtabi_get_schema_name(db, i)); i++)
-        if (sqlite3_db_readonly(db, schema) == 1 && is_store_of(link, schema))
+        if (sqlite3_db_readonly(db, schema) == 1 && is_store_of(site, schema))
             found = schema;
     for (int i = 0; found && (schema = vtabi_get_schema_name(db, i)); i++)
-        if (sqlite3_db_readonly(db, schema) == 0 && is_store_of(link, schema))
+        if (sqlite3_db_readonly(db, schema) == 0 && is_store_of(site, schema))
             found = NULL;
     return found;
 }
 
-int vtabi_check_files_writable(const struct vtabi_link *link, struct base_err *err)
+int vtabi_check_files_writable(const struct vtabi_site *site, struct base_err *err)
 {
-    const char *schema = find_read_only_schema(link);
+    const char *schema = find_read_only_schema(site);
     if (BASE_LIKELY(!schema))
         return BASE_OK;
     return base_err_set(err, BASE_E_READONLY,
                         "cannot write to %s: database %s is read-only; open it for writing",
-                        link->dir, schema);
+                        site->dir, schema);
 }
 
-int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err)
+int vtabi_check_writable(const struct vtabi_site *site, struct base_err *err)
 {
-    sqlite3 *db = link->host->db;
+    sqlite3 *db = site->host->db;
     sqlite3_stmt *statement;
-    BASE_TRY(vtabi_check_files_writable(link, err));
+    BASE_TRY(vtabi_check_files_writable(site, err));
     int rc = vtabi_prepare(db, &statement, err, "PRAGMA query_only");
     const bool query_only =
         rc == BASE_OK && sqlite3_step(statement) == SQLITE_ROW && sqlite3_column_int(statement, 0);
     rc = vtabi_finalize(db, statement, rc, err);
     if (rc != BASE_OK)
-        return base_err_wrap(err, rc, "cannot write to %s: read PRAGMA query_only", link->dir);
+        return base_err_wrap(err, rc, "cannot write to %s: read PRAGMA query_only", site->dir);
     if (query_only)
         return base_err_set(err, BASE_E_READONLY,
                             "cannot write to %s: PRAGMA query_only is on; turn it off first",
-                            link->dir);
+                            site->dir);
     return BASE_OK;
 }
 
-/* Returns FILE, in `buffer`, if the link's directory is FILE-ringlet; otherwise NULL. */
-static const char *get_database_of_store(const struct vtabi_link *link, char *buffer, size_t size)
+/* Returns FILE, in `buffer`, if the site's directory is FILE-ringlet; otherwise NULL. */
+static const char *get_database_of_store(const struct vtabi_site *site, char *buffer, size_t size)
 {
-    const size_t len = strlen(link->dir), suffix_len = strlen(VTABI_STORE_SUFFIX);
-    if (len <= suffix_len || strcmp(link->dir + len - suffix_len, VTABI_STORE_SUFFIX) != 0)
+    const size_t len = strlen(site->dir), suffix_len = strlen(VTABI_STORE_SUFFIX);
+    if (len <= suffix_len || strcmp(site->dir + len - suffix_len, VTABI_STORE_SUFFIX) != 0)
         return NULL;
-    snprintf(buffer, size, "%.*s", (int)(len - suffix_len), link->dir);
+    snprintf(buffer, size, "%.*s", (int)(len - suffix_len), site->dir);
     return buffer;
 }
 
-static int check_write(void *link, struct base_err *err)
+static int check_write(void *site, struct base_err *err)
 {
-    return vtabi_check_writable(link, err);
+    return vtabi_check_writable(site, err);
 }
 
 static void report_wait(const char *reason)
@@ -511,25 +511,25 @@ static void report_wait(const char *reason)
 }
 
 /* Waits until the node can serve requests, and keeps a dummy statement running meanwhile if the
- * link is a cluster. The wait polls vtabi_host_is_interrupted(), which may run a probe statement.
+ * site is a cluster. The wait polls vtabi_host_is_interrupted(), which may run a probe statement.
  * SQLite clears a pending interrupt whenever a statement starts while no other is running, as is
  * the case during planning. Without the dummy, the probe would therefore clear the interrupt that
  * it checks for. */
-static int wait_until_ready(struct vtabi_link *link, struct node_session *session,
+static int wait_until_ready(struct vtabi_site *site, struct node_session *session,
                             struct base_err *err)
 {
     sqlite3_stmt *running = NULL;
-    if (link->location && !link->host->is_in_vfs &&
-        sqlite3_prepare_v2(link->host->db, "SELECT 1", -1, &running, NULL) == SQLITE_OK)
+    if (site->location && !site->host->is_in_vfs &&
+        sqlite3_prepare_v2(site->host->db, "SELECT 1", -1, &running, NULL) == SQLITE_OK)
         (void)sqlite3_step(running);
     const int rc = node_wait_ready(session, err);
     sqlite3_finalize(running);
     return rc;
 }
 
-/* Opens the link's node and session. Sets *is_replaced if that fails because the node, which other
+/* Opens the site's node and session. Sets *is_replaced if that fails because the node, which other
  * connections have kept open, is a client of a cluster that is gone. A retry gets a new node. */
-static int open_session(struct vtabi_link *link, const struct node_config *config,
+static int open_session(struct vtabi_site *site, const struct node_config *config,
                         bool *is_replaced, struct base_err *err)
 {
     struct node *node;
@@ -542,15 +542,15 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
         return rc;
     }
 
-    node_session_on_interrupt(session, vtabi_host_is_interrupted, link->host);
-    node_session_set_tracker(session, &vtabi_txn_tracker, link);
-    node_session_on_write(session, check_write, link);
+    node_session_on_interrupt(session, vtabi_host_is_interrupted, site->host);
+    node_session_set_tracker(session, &vtabi_txn_tracker, site);
+    node_session_on_write(session, check_write, site);
     node_session_use_default_keyspace(session);
     admin_suggest_default_keyspace(session);
 
-    rc = node_session_set_batch(session, link->host->unlogged, err);
+    rc = node_session_set_batch(session, site->host->unlogged, err);
     if (rc == BASE_OK)
-        rc = wait_until_ready(link, session, err);
+        rc = wait_until_ready(site, session, err);
     if (rc != BASE_OK) {
         *is_replaced = node_is_cluster_replaced(node);
         node_session_free(session);
@@ -558,87 +558,87 @@ static int open_session(struct vtabi_link *link, const struct node_config *confi
         return rc;
     }
 
-    link->node = node;
-    link->session = session;
+    site->node = node;
+    site->session = session;
 
     enum { FRESH_ESTIMATES_MS = 250 };
     node_refresh_estimates(session, FRESH_ESTIMATES_MS);
     return BASE_OK;
 }
 
-int vtabi_link_open(struct vtabi_link *link, const struct node_option *options, size_t option_count,
+int vtabi_site_open(struct vtabi_site *site, const struct node_option *options, size_t option_count,
                     bool create, struct base_err *err)
 {
     struct stat st;
 
-    if (link->node && !node_is_forked(link->node))
-        return node_refresh_schema(link->session, false, err);
-    if (link->temporary && link->creator != getpid())
+    if (site->node && !node_is_forked(site->node))
+        return node_refresh_schema(site->session, false, err);
+    if (site->temporary && site->creator != getpid())
         return base_err_set(err, BASE_E_CLOSED,
                             "the tables of this in-memory database were opened before fork(): open "
                             "the database again in the child, or use a database file");
 
-    const bool is_directory = !link->location && !link->temporary;
-    if (!create && is_directory && stat(link->dir, &st) != 0)
+    const bool is_directory = !site->location && !site->temporary;
+    if (!create && is_directory && stat(site->dir, &st) != 0)
         return base_err_set(
             err, BASE_E_NOTFOUND,
             "data directory %s: %s (if the table is in a cluster, run SELECT "
             "ringlet_connect(URL) before the first query; if the directory has "
             "moved, put it back or name it with SELECT ringlet_open(DIR); " VTABI_COPY_ADVICE ")",
-            link->dir, strerror(errno));
+            site->dir, strerror(errno));
 
-    const bool read_only = is_directory && vtabi_check_writable(link, NULL) == BASE_E_READONLY;
+    const bool read_only = is_directory && vtabi_check_writable(site, NULL) == BASE_E_READONLY;
     char file[VTABI_PATH_SIZE];
     struct node_config config = {
-        .dir = link->dir,
+        .dir = site->dir,
         .options = options,
         .option_count = option_count,
         .report_wait = report_wait,
-        .temporary = link->temporary,
+        .temporary = site->temporary,
         .may_suspend = true,
         .read_only = read_only,
-        .uid_gid_file = is_directory ? get_database_of_store(link, file, sizeof file) : NULL,
-        .untrusted = is_directory && link->origin != VTABI_ORIGIN_FUNCTION,
-        .location = link->location,
+        .uid_gid_file = is_directory ? get_database_of_store(site, file, sizeof file) : NULL,
+        .untrusted = is_directory && site->origin != VTABI_ORIGIN_FUNCTION,
+        .location = site->location,
         .features = &server_features,
     };
-    if (link->location)
-        config.credentials = vtabi_get_credentials(link);
+    if (site->location)
+        config.credentials = vtabi_get_credentials(site);
 
     bool is_replaced = false;
-    const int rc = open_session(link, &config, &is_replaced, err);
+    const int rc = open_session(site, &config, &is_replaced, err);
     if (!is_replaced)
         return rc;
     base_err_clear(err);
-    return open_session(link, &config, &is_replaced, err);
+    return open_session(site, &config, &is_replaced, err);
 }
 
-/* Returns BUSY if a cursor or a transaction is using the link. */
-static int check_idle(struct vtabi_link *link, struct base_err *err)
+/* Returns BUSY if a cursor or a transaction is using the site. */
+static int check_idle(struct vtabi_site *site, struct base_err *err)
 {
-    if (link->cursor_count || link->joined_count || vtabi_txn_has_reads(link) ||
-        link->host->sentinel.is_set)
+    if (site->cursor_count || site->joined_count || vtabi_txn_has_reads(site) ||
+        site->host->sentinel.is_set)
         return base_err_set(err, BASE_E_BUSY,
                             "%s is in use by a running statement or an open transaction",
-                            link->dir);
+                            site->dir);
     return BASE_OK;
 }
 
-/* Returns BUSY unless the tables without node= can move to another link. */
+/* Returns BUSY unless the tables without node= can move to another site. */
 static int check_default_idle(const struct vtabi_host *host, struct base_err *err)
 {
     for (const struct vtabi_table *table = host->tables; table; table = table->next)
-        if (table->link && !table->node_spec.len)
-            BASE_TRY(check_idle(table->link, err));
+        if (table->site && !table->node_spec.len)
+            BASE_TRY(check_idle(table->site, err));
     return BASE_OK;
 }
 
-/* Changes the default link, which may be NULL. Tables find their link again at their next use. */
-static void set_default_link(struct vtabi_host *host, struct vtabi_link *link)
+/* Changes the default site, which may be NULL. Tables find their site again at their next use. */
+static void set_default_site(struct vtabi_host *host, struct vtabi_site *site)
 {
-    host->default_link = link;
+    host->default_site = site;
     for (struct vtabi_table *table = host->tables; table; table = table->next)
-        table->may_use_link = false;
+        table->may_use_site = false;
     vtabi_reconnect_tables(host);
     if (sqlite3_txn_state(host->db, NULL) == SQLITE_TXN_NONE) /* no table is in use */
         vtabi_host_expire_plans(host);
@@ -651,49 +651,49 @@ int vtabi_host_close(struct vtabi_host *host, struct base_err *err)
                             "the main database is the keyspace %s; close the connection instead",
                             host->keyspace);
 
-    for (struct vtabi_link *link = host->links; link; link = link->next)
-        BASE_TRY(check_idle(link, err));
-    for (struct vtabi_link *link = host->links; link; link = link->next) {
-        if (link->node)
-            node_forbid_suspension(link->node);
-        if (!link->temporary) /* Closing would delete the rows of the in-memory databases. */
-            link_close(link);
+    for (struct vtabi_site *site = host->sites; site; site = site->next)
+        BASE_TRY(check_idle(site, err));
+    for (struct vtabi_site *site = host->sites; site; site = site->next) {
+        if (site->node)
+            node_forbid_suspension(site->node);
+        if (!site->temporary) /* Closing would delete the rows of the in-memory databases. */
+            site_close(site);
     }
-    set_default_link(host, NULL);
+    set_default_site(host, NULL);
     return BASE_OK;
 }
 
 static int refuse_second_default(const struct vtabi_host *host, struct base_err *err)
 {
     return base_err_set(err, BASE_E_BUSY, "%s is already open; run SELECT ringlet_close() first",
-                        host->default_link->dir);
+                        host->default_site->dir);
 }
 
-/* Grants access to the link, opens it and makes it the default. If a table has opened the link
- * already, it did so without the caller's options and trust, so the link is opened again. */
-static int open_as_default(struct vtabi_link *link, const struct node_option *options,
+/* Grants access to the site, opens it and makes it the default. If a table has opened the site
+ * already, it did so without the caller's options and trust, so the site is opened again. */
+static int open_as_default(struct vtabi_site *site, const struct node_option *options,
                            size_t option_count, struct base_err *err)
 {
-    if (link == link->host->default_link)
-        return vtabi_link_open(link, options, option_count, true, err);
-    BASE_TRY(check_idle(link, err));
-    BASE_TRY(check_default_idle(link->host, err));
-    if (!link->temporary)
-        link_close(link);
-    link->origin = VTABI_ORIGIN_FUNCTION;
-    BASE_TRY(vtabi_link_open(link, options, option_count, true, err));
-    set_default_link(link->host, link);
+    if (site == site->host->default_site)
+        return vtabi_site_open(site, options, option_count, true, err);
+    BASE_TRY(check_idle(site, err));
+    BASE_TRY(check_default_idle(site->host, err));
+    if (!site->temporary)
+        site_close(site);
+    site->origin = VTABI_ORIGIN_FUNCTION;
+    BASE_TRY(vtabi_site_open(site, options, option_count, true, err));
+    set_default_site(site->host, site);
     return BASE_OK;
 }
 
 int vtabi_host_open(struct vtabi_host *host, const char *path, const struct node_option *options,
                     size_t option_count, struct base_err *err)
 {
-    struct vtabi_link *link;
-    BASE_TRY(find_directory_link(host, path, &link, err));
-    if (host->default_link && host->default_link != link)
+    struct vtabi_site *site;
+    BASE_TRY(find_directory_site(host, path, &site, err));
+    if (host->default_site && host->default_site != site)
         return refuse_second_default(host, err);
-    return open_as_default(link, options, option_count, err);
+    return open_as_default(site, options, option_count, err);
 }
 
 /* Refuses options that would have no effect. A certificate file may hold its own key. */
@@ -719,31 +719,31 @@ static int check_connect_options(const struct node_location *location,
 int vtabi_host_connect(struct vtabi_host *host, const struct node_location *location,
                        const char *const options[VTABI_CONNECT_OPTIONS], struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
 
     BASE_TRY(check_connect_options(location, options, err));
-    if (host->default_link)
+    if (host->default_site)
         return refuse_second_default(host, err);
-    BASE_TRY(find_cluster_link(host, location, &link, err));
+    BASE_TRY(find_cluster_site(host, location, &site, err));
 
-    const bool was_granted = link->origin == VTABI_ORIGIN_FUNCTION;
+    const bool was_granted = site->origin == VTABI_ORIGIN_FUNCTION;
     char *previous_options[VTABI_CONNECT_OPTIONS];
     int rc = BASE_OK;
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++) {
-        previous_options[i] = link->options[i];
-        link->options[i] = options[i] ? sqlite3_mprintf("%s", options[i]) : NULL;
-        if (options[i] && !link->options[i])
+        previous_options[i] = site->options[i];
+        site->options[i] = options[i] ? sqlite3_mprintf("%s", options[i]) : NULL;
+        if (options[i] && !site->options[i])
             rc = base_err_no_memory(err, NULL);
     }
 
     if (rc == BASE_OK)
-        rc = open_as_default(link, NULL, 0, err);
+        rc = open_as_default(site, NULL, 0, err);
 
     /* After a failure, tables keep using the credentials of the earlier grant. */
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++) {
         if (rc != BASE_OK && was_granted) {
-            sqlite3_free(link->options[i]);
-            link->options[i] = previous_options[i];
+            sqlite3_free(site->options[i]);
+            site->options[i] = previous_options[i];
         } else {
             sqlite3_free(previous_options[i]);
         }
@@ -751,10 +751,10 @@ int vtabi_host_connect(struct vtabi_host *host, const struct node_location *loca
     return rc;
 }
 
-/* Returns true if the user has created no keyspace or table in the link's store. */
-static bool is_store_empty(const struct vtabi_link *link)
+/* Returns true if the user has created no keyspace or table in the site's store. */
+static bool is_store_empty(const struct vtabi_site *site)
 {
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     bool is_empty = true;
     for (size_t i = 0; is_empty && i < schema->keyspace_count; i++) {
         const struct model_keyspace *keyspace = &schema->keyspaces[i];
@@ -765,10 +765,10 @@ static bool is_store_empty(const struct vtabi_link *link)
     return is_empty;
 }
 
-int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err *err)
+int vtabi_suggest_connect(const struct vtabi_site *site, int rc, struct base_err *err)
 {
-    if ((rc != BASE_E_NOTFOUND && rc != BASE_E_INVALID) || !err || link->location ||
-        link->host->default_link || !is_store_empty(link))
+    if ((rc != BASE_E_NOTFOUND && rc != BASE_E_INVALID) || !err || site->location ||
+        site->host->default_site || !is_store_empty(site))
         return rc;
     return base_err_set(err, rc,
                         "%s (the embedded store is empty; to use a cluster, run SELECT "
@@ -776,13 +776,13 @@ int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err
                         base_err_message(err, rc));
 }
 
-int vtabi_host_open_default_link(struct vtabi_host *host, bool create, struct vtabi_link **out,
+int vtabi_host_open_default_site(struct vtabi_host *host, bool create, struct vtabi_site **out,
                                  struct base_err *err)
 {
-    BASE_TRY(resolve_link(host, "main", (struct base_slice){0}, out, err));
+    BASE_TRY(resolve_site(host, "main", (struct base_slice){0}, out, err));
     if (vtabi_get_access(*out, "main") != VTABI_ACCESS_FULL)
         return vtabi_refuse_access(*out, err);
-    BASE_TRY(vtabi_link_open(*out, NULL, 0, create, err));
+    BASE_TRY(vtabi_site_open(*out, NULL, 0, create, err));
     if (!(*out)->is_recovered)
         vtabi_owned_recover(*out, "main");
     return BASE_OK;

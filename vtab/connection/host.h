@@ -1,6 +1,6 @@
 /* The state of an SQLite connection. Its mutex serializes all access.
- *  - host: a connection that has loaded the extension, with its defaults and its links.
- *  - link: a data directory or cluster as this connection uses it, with the node, a session and the
+ *  - host: a connection that has loaded the extension, with its defaults and its sites.
+ *  - site: a data directory or cluster as this connection uses it, with the node, a session and the
  *    transaction. */
 #ifndef VTAB_CONNECTION_HOST_H
 #define VTAB_CONNECTION_HOST_H
@@ -39,23 +39,23 @@ enum {
     VTABI_CONNECT_OPTIONS
 };
 
-/* The most trusted source that has named a link on this connection. */
+/* The most trusted source that has named a site on this connection. */
 enum vtabi_origin {
     VTABI_ORIGIN_DEFINITION, /* a stored table definition, or the name of the database file */
     VTABI_ORIGIN_CREATE,     /* a CREATE VIRTUAL TABLE statement of the application */
     VTABI_ORIGIN_FUNCTION,   /* ringlet_open or ringlet_connect */
 };
 
-struct vtabi_link {
-    struct vtabi_link *next;
+struct vtabi_site {
+    struct vtabi_site *next;
     struct vtabi_host *host;
     char *dir;                      /* the canonical path, or the URL of `location` */
-    struct node_location *location; /* the cluster; NULL if the link is a directory */
+    struct node_location *location; /* the cluster; NULL if the site is a directory */
     enum vtabi_origin origin;
     char *options[VTABI_CONNECT_OPTIONS]; /* from the last ringlet_connect; NULL if not given */
     bool temporary;                       /* for ":memory:"; deleted when the connection closes */
     pid_t creator;     /* if `temporary`: the process that created `dir`, and removes it */
-    struct node *node; /* NULL while the link is closed */
+    struct node *node; /* NULL while the site is closed */
     struct node_session *session;
     /* Why the planner could not open the cluster, and when. The rest of the statement gets this
      * error without waiting for the cluster again. The time is 0 once a statement has reported
@@ -69,7 +69,7 @@ struct vtabi_link {
     unsigned cursor_count; /* cursors that hold a read of this session */
     struct node_read *spare_reads[NODE_GROUPED_READS_MAX]; /* left by closed cursors for reuse */
     unsigned spare_read_count;
-    /* The transaction that all tables of the link share (txn.c): the number of tables that take
+    /* The transaction that all tables of the site share (txn.c): the number of tables that take
      * part, how many of them have had xSync in the current attempt to commit, and the number of
      * that attempt. */
     unsigned joined_count, synced_count, sync_round;
@@ -86,7 +86,7 @@ struct vtabi_link {
     bool has_stored; /* its COMMIT has stored rows or deleted a table */
     /* How long the session must keep its reads of transactional tables (txn.c). */
     enum node_read_scope recorded_scope;
-    /* stands for the link in the transaction of ringlet_enlist (txn.c); NULL until it is needed */
+    /* stands for the site in the transaction of ringlet_enlist (txn.c); NULL until it is needed */
     struct vtabi_table *participant;
     enum node_isolation isolation; /* of the reads while it is joined; NONE until the first */
     struct vtabi_owned_changes
@@ -114,23 +114,23 @@ enum vtabi_capability {
     VTABI_PREPARE_CQL,       /* CQL is prepared in this process */
 };
 
-/* Returns true if the open link has the capability. Do not keep the result beyond a statement: a
+/* Returns true if the open site has the capability. Do not keep the result beyond a statement: a
  * store ceases to be standalone when a member of a cluster takes over its directory. */
-static inline bool vtabi_link_can(const struct vtabi_link *link, enum vtabi_capability capability)
+static inline bool vtabi_site_can(const struct vtabi_site *site, enum vtabi_capability capability)
 {
     if (capability == VTABI_OWN_TABLES || capability == VTABI_ALTER_LOCALLY)
-        return node_is_standalone(link->node);
-    return capability == VTABI_PREPARE_CQL ? !node_is_foreign(link->node)
-                                           : !node_is_cql_only(link->node);
+        return node_is_standalone(site->node);
+    return capability == VTABI_PREPARE_CQL ? !node_is_foreign(site->node)
+                                           : !node_is_cql_only(site->node);
 }
 
 struct vtabi_host {
     sqlite3 *db;
     struct vtabi_host *next; /* in the process's list (host.c) */
     unsigned refs;           /* held by modules, functions and tables */
-    struct vtabi_link *links;
+    struct vtabi_site *sites;
     struct vtabi_table *tables;      /* all connected tables, linked by `next` */
-    struct vtabi_link *default_link; /* set by ringlet_open or ringlet_connect, or NULL */
+    struct vtabi_site *default_site; /* set by ringlet_open or ringlet_connect, or NULL */
     /* The keyspace of the main database if that is replicated, or else empty. */
     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1];
     /* The keyspace of definitions in memory that name none, or NULL for the default keyspace. */
@@ -144,7 +144,7 @@ struct vtabi_host {
     bool has_connected_alias;
     bool has_triggers;       /* the replicated main database has some */
     bool is_in_vfs;          /* a method of a file is running, so the connection must run no SQL */
-    bool confined;           /* by vtab_confine: SQL can reach only the default link */
+    bool confined;           /* by vtab_confine: SQL can reach only the default site */
     bool is_restricted;      /* see vtabi_restrict() */
     bool is_listing_tables;  /* prevents recursion in access.c */
     bool has_stale_plans;    /* a prepared statement may have a plan that cannot run */
@@ -156,8 +156,8 @@ struct vtabi_host {
     struct vtabi_txn_sentinel sentinel;
     bool is_sentinel_for_statement;     /* it was set for a write statement outside BEGIN instead */
     struct vtabi_write_barrier barrier; /* syncs the stores before SQLite commits a file */
-    /* the link that a write to the internal table ringlet_enlist is adding to the transaction */
-    struct vtabi_link *enlisting_link;
+    /* the site that a write to the internal table ringlet_enlist is adding to the transaction */
+    struct vtabi_site *enlisting_site;
     bool last_write_wins;                 /* set by ringlet_last_write_wins() */
     bool allows_filtering;                /* set by ringlet_allow_filtering() */
     uint64_t random_id;                   /* identifies the connection in the tables that it owns */
@@ -182,14 +182,14 @@ static inline void vtabi_count_rows(_Atomic uint64_t *count, uint64_t rows)
                           memory_order_relaxed);
 }
 
-/* host.c: connections and links. */
+/* host.c: connections and sites. */
 
 /* Returns a new host with one reference, or NULL if memory is exhausted. */
 struct vtabi_host *vtabi_host_new(sqlite3 *db);
 /* Returns the host of a connection that the caller is using, or NULL. It runs no SQL. */
 struct vtabi_host *vtabi_host_find(const sqlite3 *db);
 void vtabi_host_acquire(struct vtabi_host *host);
-/* Drops a reference. The last one closes all links and frees the host. */
+/* Drops a reference. The last one closes all sites and frees the host. */
 void vtabi_host_release(void *host);
 /* Returns the path of the database file that `schema` keeps its data beside: its own file, or that
  * of the main database if it has none. Returns NULL if neither is a file. */
@@ -201,17 +201,17 @@ BASE_MUST int vtabi_host_retry_while_busy(struct vtabi_host *host,
                                           void *arg, struct base_err *err);
 /* Returns true if both paths name the same directory, however they are spelled. */
 bool vtabi_is_same_directory(const char *a, const char *b);
-/* Finds or adds the link for the table's `node=` option, or for the default if it has none. It
- * neither opens the link nor checks access to it. */
-BASE_MUST int vtabi_host_resolve_table_link(const struct vtabi_table *table,
-                                            struct vtabi_link **out, struct base_err *err);
-/* Returns a closed read of the link's session for node_read_open() to reuse, or NULL. */
-struct node_read *vtabi_link_take_read(struct vtabi_link *link);
+/* Finds or adds the site for the table's `node=` option, or for the default if it has none. It
+ * neither opens the site nor checks access to it. */
+BASE_MUST int vtabi_host_resolve_table_site(const struct vtabi_table *table,
+                                            struct vtabi_site **out, struct base_err *err);
+/* Returns a closed read of the site's session for node_read_open() to reuse, or NULL. */
+struct node_read *vtabi_site_take_read(struct vtabi_site *site);
 /* Closes `read`, which may be NULL, and keeps it for reuse or frees it. */
-void vtabi_link_release_read(struct vtabi_link *link, struct node_read *read);
-/* Opens the link's node; `create` allows a directory that does not exist yet. The caller must have
+void vtabi_site_release_read(struct vtabi_site *site, struct node_read *read);
+/* Opens the site's node; `create` allows a directory that does not exist yet. The caller must have
  * checked access. Returns CLOSED in the child of a fork that cannot use the node. */
-BASE_MUST int vtabi_link_open(struct vtabi_link *link, const struct node_option *options,
+BASE_MUST int vtabi_site_open(struct vtabi_site *site, const struct node_option *options,
                               size_t option_count, bool create, struct base_err *err);
 /* These implement ringlet_open and ringlet_connect. Each grants access to the directory or cluster
  * for the life of the connection, opens it and makes it the default. Returns BUSY if there is
@@ -240,60 +240,60 @@ struct base_uuid vtabi_make_timeuuid(struct vtabi_host *host, const int64_t *tim
 bool vtabi_host_is_utf8(struct vtabi_host *host);
 /* Returns true if the connection of `host`, a struct vtabi_host, was interrupted. */
 bool vtabi_host_is_interrupted(void *host);
-/* Closes the node of every link except the temporary one, and clears the default link. Returns BUSY
- * if a cursor or a transaction is using any link. */
+/* Closes the node of every site except the temporary one, and clears the default site. Returns BUSY
+ * if a cursor or a transaction is using any site. */
 BASE_MUST int vtabi_host_close(struct vtabi_host *host, struct base_err *err);
-/* Checks access to the connection's default link and opens it. `create` is as for
- * vtabi_link_open. */
-BASE_MUST int vtabi_host_open_default_link(struct vtabi_host *host, bool create,
-                                           struct vtabi_link **out, struct base_err *err);
+/* Checks access to the connection's default site and opens it. `create` is as for
+ * vtabi_site_open. */
+BASE_MUST int vtabi_host_open_default_site(struct vtabi_host *host, bool create,
+                                           struct vtabi_site **out, struct base_err *err);
 /* Returns `rc`. If it is NOTFOUND, or INVALID as when CQL is prepared for a missing table, and the
- * open `link` is an empty store that the user did not choose, appends the advice to call
+ * open `site` is an empty store that the user did not choose, appends the advice to call
  * ringlet_connect. */
-BASE_MUST int vtabi_suggest_connect(const struct vtabi_link *link, int rc, struct base_err *err);
+BASE_MUST int vtabi_suggest_connect(const struct vtabi_site *site, int rc, struct base_err *err);
 
-/* host.c: read-only connections. The link need not be open. */
+/* host.c: read-only connections. The site need not be open. */
 
 #define VTABI_PATH_SIZE 4096
 #define VTABI_STORE_SUFFIX "-ringlet" /* of the data directory beside a database file */
-/* Returns READONLY if the connection may not change the link's store or cluster. */
-BASE_MUST int vtabi_check_writable(const struct vtabi_link *link, struct base_err *err);
+/* Returns READONLY if the connection may not change the site's store or cluster. */
+BASE_MUST int vtabi_check_writable(const struct vtabi_site *site, struct base_err *err);
 /* Works like vtabi_check_writable(), but ignores PRAGMA query_only. Use it for statements to which
  * SQLite applies that pragma itself. */
-BASE_MUST int vtabi_check_files_writable(const struct vtabi_link *link, struct base_err *err);
+BASE_MUST int vtabi_check_files_writable(const struct vtabi_site *site, struct base_err *err);
 
 /* access.c: what table definitions may reach. */
 
 #define VTABI_ALLOW_LIST "~/.config/ringlet/allowed_hosts"
 
-/* Which SQL may use a link through a table. */
+/* Which SQL may use a site through a table. */
 enum vtabi_access {
     VTABI_ACCESS_NONE,
     VTABI_ACCESS_DIRECT, /* for the application's statements, but not for views and triggers */
     VTABI_ACCESS_FULL,
 };
-/* Tests whether the link is the directory beside the database file. A symbolic link at that path
+/* Tests whether the site is the directory beside the database file. A symbolic link at that path
  * does not qualify, because it points to some other directory. */
-bool vtabi_is_own_directory(const struct vtabi_link *link, const char *schema);
-/* Returns the access that the tables of `schema` have to the link. It may read the allow-list. */
-enum vtabi_access vtabi_get_access(const struct vtabi_link *link, const char *schema);
-/* Returns UNAUTHORIZED with a message that explains how to grant access to the link. */
-BASE_MUST int vtabi_refuse_access(const struct vtabi_link *link, struct base_err *err);
-/* Returns UNAUTHORIZED unless rows of `table` may be read and written through the link. It runs
+bool vtabi_is_own_directory(const struct vtabi_site *site, const char *schema);
+/* Returns the access that the tables of `schema` have to the site. It may read the allow-list. */
+enum vtabi_access vtabi_get_access(const struct vtabi_site *site, const char *schema);
+/* Returns UNAUTHORIZED with a message that explains how to grant access to the site. */
+BASE_MUST int vtabi_refuse_access(const struct vtabi_site *site, struct base_err *err);
+/* Returns UNAUTHORIZED unless rows of `table` may be read and written through the site. It runs
  * SQL, so it must not be called from xCreate or xConnect. */
-BASE_MUST int vtabi_check_access(const struct vtabi_table *table, const struct vtabi_link *link,
+BASE_MUST int vtabi_check_access(const struct vtabi_table *table, const struct vtabi_site *site,
                                  struct base_err *err);
 /* Returns UNAUTHORIZED if the current call of the SQL function `name` may come from something that
  * is stored in a database instead of from the application. */
 BASE_MUST int vtabi_check_caller(sqlite3 *db, const char *name, struct base_err *err);
 /* Takes the administrative functions from the connection permanently. Its SQL then reaches only the
- * default link, and in a cluster only the main database's keyspace. */
+ * default site, and in a cluster only the main database's keyspace. */
 void vtabi_restrict(struct vtabi_host *host);
 /* Returns UNAUTHORIZED if the connection is restricted. `what` is the feature that it tries. */
 BASE_MUST int vtabi_check_admin(const struct vtabi_host *host, const char *what,
                                 struct base_err *err);
-/* Returns the credentials that were given for the link's cluster. The strings are borrowed. */
-struct node_credentials vtabi_get_credentials(const struct vtabi_link *link);
+/* Returns the credentials that were given for the site's cluster. The strings are borrowed. */
+struct node_credentials vtabi_get_credentials(const struct vtabi_site *site);
 /* Makes SQLite connect the tables again if one of them should lose SQLITE_VTAB_DIRECTONLY or gain
  * SQLITE_VTAB_INNOCUOUS, which only xConnect can declare. Does nothing within a transaction. */
 void vtabi_reconnect_tables(struct vtabi_host *host);

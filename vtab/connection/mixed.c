@@ -42,49 +42,49 @@ static int refuse(bool deletes, struct base_err *err)
                         deletes ? "delete partitioned rows or columns" : "be in unlogged mode");
 }
 
-int vtabi_mixed_check_write(const struct vtabi_link *link, bool deletes, struct base_err *err)
+int vtabi_mixed_check_write(const struct vtabi_site *site, bool deletes, struct base_err *err)
 {
-    if (link->temporary)
+    if (site->temporary)
         return BASE_OK;
 
     /* The commit finds a deletion that precedes the first change, as in an INSTEAD OF trigger. */
-    const bool is_refused = link->host->unlogged ? vtabi_writes_database(link->host)
-                                                 : deletes && find_changed_file(link->host->db);
+    const bool is_refused = site->host->unlogged ? vtabi_writes_database(site->host)
+                                                 : deletes && find_changed_file(site->host->db);
     return is_refused ? refuse(deletes, err) : BASE_OK;
 }
 
-static int check_link(const struct vtabi_link *link, bool checks_servers, struct base_err *err)
+static int check_site(const struct vtabi_site *site, bool checks_servers, struct base_err *err)
 {
-    if (link->drops)
+    if (site->drops)
         return refuse(true, err);
-    if (link->host->unlogged && (link->has_updated || link->has_cql_write))
+    if (site->host->unlogged && (site->has_updated || site->has_cql_write))
         return refuse(false, err);
 
-    const int rc = node_txn_prepare_barrier(link->session, checks_servers, err);
+    const int rc = node_txn_prepare_barrier(site->session, checks_servers, err);
     if (rc == BASE_E_CONDITION)
         return refuse(true, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, BOTH_KINDS);
 }
 
-int vtabi_mixed_commit(struct vtabi_link *link, vtabi_apply_fn *apply, struct base_err *err)
+int vtabi_mixed_commit(struct vtabi_site *site, vtabi_apply_fn *apply, struct base_err *err)
 {
-    sqlite3 *db = link->host->db;
+    sqlite3 *db = site->host->db;
     struct vtabi_file *changed = find_changed_file(db), *file;
-    for (const struct vtabi_link *each = link->host->links; changed && each; each = each->next)
+    for (const struct vtabi_site *each = site->host->sites; changed && each; each = each->next)
         if (each->joined_count && !each->temporary)
-            BASE_TRY(check_link(each, vtabi_file_checks_durability(changed), err));
+            BASE_TRY(check_site(each, vtabi_file_checks_durability(changed), err));
 
     /* The next writer may have reused the rowids from which these rows have their keys. */
     if (changed)
         BASE_TRY(vtabi_file_confirm_turn(changed, err));
 
-    node_session_set_synced(link->session, changed != NULL);
-    const int rc = apply(link, err);
-    node_session_set_synced(link->session, false);
+    node_session_set_synced(site->session, changed != NULL);
+    const int rc = apply(site, err);
+    node_session_set_synced(site->session, false);
 
-    for (int at = -1; link->has_stored && (file = next_file(db, &at));)
+    for (int at = -1; site->has_stored && (file = next_file(db, &at));)
         vtabi_file_note_committed_rows(file);
     if (rc == BASE_OK && changed)
-        return node_sync(link->session, err);
+        return node_sync(site->session, err);
     return rc;
 }

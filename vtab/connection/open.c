@@ -147,8 +147,8 @@ static int resolve_main(const struct vtabi_file_request *request, struct pages_s
 
     memcpy(host->keyspace, out->keyspace, sizeof host->keyspace);
     host->implied_keyspace = host->keyspace;
-    node_session_use_keyspace(host->default_link->session, host->keyspace);
-    out->node = node_acquire(host->default_link->node);
+    node_session_use_keyspace(host->default_site->session, host->keyspace);
+    out->node = node_acquire(host->default_site->node);
     keep_client(out->node);
     return BASE_OK;
 }
@@ -170,7 +170,7 @@ int vtabi_open_main(struct vtabi_host *host, struct base_err *err)
 static int check_same_rights(const struct vtabi_host *host, const struct node_location *location,
                              const char *keyspace, bool is_link, struct base_err *err)
 {
-    const struct node_location *own = host->default_link ? host->default_link->location : NULL;
+    const struct node_location *own = host->default_site ? host->default_site->location : NULL;
     if (own && own->protocol == location->protocol && strcmp(own->user, location->user) == 0 &&
         (is_link || (strcmp(host->keyspace, keyspace) == 0 && node_location_covers(own, location))))
         return BASE_OK;
@@ -208,22 +208,22 @@ int vtabi_resolve_attached(const struct vtabi_file_request *request, struct page
     /* These exist only for the rules of access.c. The host has the connection's grants, whose
      * credentials take precedence over those of the allow-list. */
     struct vtabi_host grants = {
-        .db = request->db, .links = host ? host->links : NULL, .is_in_vfs = true};
-    struct vtabi_link link = {.host = &grants, .dir = to->location.url, .location = &to->location};
-    const struct node_credentials given = vtabi_get_credentials(&link);
+        .db = request->db, .sites = host ? host->sites : NULL, .is_in_vfs = true};
+    struct vtabi_site site = {.host = &grants, .dir = to->location.url, .location = &to->location};
+    const struct node_credentials given = vtabi_get_credentials(&site);
     if (request->link && !given.password && !given.secret_file) {
-        link.origin = VTABI_ORIGIN_FUNCTION;
-        memcpy(link.options, to->options, sizeof link.options);
+        site.origin = VTABI_ORIGIN_FUNCTION;
+        memcpy(site.options, to->options, sizeof site.options);
     }
-    if (vtabi_get_access(&link, "main") == VTABI_ACCESS_NONE)
+    if (vtabi_get_access(&site, "main") == VTABI_ACCESS_NONE)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "ATTACH and VACUUM INTO are not allowed to connect to %s; call "
                             "ringlet_connect() with that URL first, or add it to " VTABI_ALLOW_LIST,
                             to->location.url);
 
-    BASE_TRY(vtabi_link_open(&link, NULL, 0, false, err));
-    node_session_free(link.session);
-    out->node = link.node;
+    BASE_TRY(vtabi_site_open(&site, NULL, 0, false, err));
+    node_session_free(site.session);
+    out->node = site.node;
     keep_client(out->node);
     return BASE_OK;
 }

@@ -7,7 +7,7 @@
 #include "vtab/schema/table.h"
 
 /* Connects the host's main database, which is replicated and has not been used. Its cluster becomes
- * the default link, and its partitioned tables are attached. The URI is trusted. Returns INVALID
+ * the default site, and its partitioned tables are attached. The URI is trusted. Returns INVALID
  * for a malformed one, UNAUTHORIZED for a link that the user has not allowed, or the error of
  * connecting or of reading the schema. */
 BASE_MUST int vtabi_open_main(struct vtabi_host *host, struct base_err *err);

@@ -13,9 +13,9 @@
 enum { SCAN_ITEMS_MIN = 100, SCAN_TOMBSTONES_MIN = 1000 };
 #define SCAN_INTERVAL_NS UINT64_C(60000000000) /* between the lines of one prepared scan */
 
-static uint64_t get_timeout(const struct vtabi_link *link)
+static uint64_t get_timeout(const struct vtabi_site *site)
 {
-    return link && link->node ? node_get_slow_timeout(link->node) : 0;
+    return site && site->node ? node_get_slow_timeout(site->node) : 0;
 }
 
 /* Implements vtabi_slow_line.is_name for a table and its columns. */
@@ -31,13 +31,13 @@ static bool is_name(const void *ctx, struct base_slice token)
 static void log_statement(const struct vtabi_usage *usage, const struct vtabi_table *table,
                           const char *plan, enum node_slow_kind kind, uint64_t elapsed_ns)
 {
-    const struct vtabi_link *link = table->link;
+    const struct vtabi_site *site = table->site;
     char bytes[NODE_SLOW_LINE_MAX];
     struct base_buf line = base_buf_fixed(bytes, sizeof bytes - sizeof " ...");
     uint64_t omitted;
 
-    if (!table->binding || node_is_forked(link->node) ||
-        !node_admit_slow_line(link->node, kind, &omitted))
+    if (!table->binding || node_is_forked(site->node) ||
+        !node_admit_slow_line(site->node, kind, &omitted))
         return;
 
     const struct model_table *schema = table->binding->table;
@@ -51,7 +51,7 @@ static void log_statement(const struct vtabi_usage *usage, const struct vtabi_ta
         base_buf_addf(&line, "%" PRIu64 " tombstones", usage->tombstones);
 
     vtabi_write_slow_line(
-        link->session,
+        site->session,
         &(struct vtabi_slow_line){.heading = base_buf_view(&line),
                                   .text = vtabi_find_caller(table->host->db, table->name),
                                   .is_name = is_name,
@@ -61,15 +61,15 @@ static void log_statement(const struct vtabi_usage *usage, const struct vtabi_ta
                                   .may_wait = !usage->has_failed});
 }
 
-void vtabi_usage_begin(struct vtabi_usage *usage, const struct vtabi_link *link)
+void vtabi_usage_begin(struct vtabi_usage *usage, const struct vtabi_site *site)
 {
-    usage->began_ns = node_get_monotonic_ns(get_timeout(link) >= VTABI_COARSE_TIMEOUT_MIN_NS);
+    usage->began_ns = node_get_monotonic_ns(get_timeout(site) >= VTABI_COARSE_TIMEOUT_MIN_NS);
 }
 
 void vtabi_usage_end(struct vtabi_usage *usage, const struct vtabi_table *table, const char *plan,
                      uint64_t *quiet_until_ns)
 {
-    const uint64_t timeout_ns = get_timeout(table->link), began_ns = usage->began_ns;
+    const uint64_t timeout_ns = get_timeout(table->site), began_ns = usage->began_ns;
     usage->began_ns = 0;
     if (!began_ns || !timeout_ns)
         return;

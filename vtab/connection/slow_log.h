@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct vtabi_link;
+struct vtabi_site;
 struct vtabi_table;
 
 /* What a statement has read through one cursor, or written to one table. */
@@ -18,8 +18,8 @@ struct vtabi_usage {
     bool has_failed;
 };
 
-/* Starts the clock. `link` may be NULL or closed. */
-void vtabi_usage_begin(struct vtabi_usage *usage, const struct vtabi_link *link);
+/* Starts the clock. `site` may be NULL or closed. */
+void vtabi_usage_begin(struct vtabi_usage *usage, const struct vtabi_site *site);
 
 /* Stops the clock, and logs the running statement if it was slow or has scanned. `plan` must
  * contain no values. *quiet_until_ns is the plan's record of when it may next be logged as a scan,

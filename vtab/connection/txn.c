@@ -1,6 +1,6 @@
-/* SQL transactions. All tables of a link share one transaction of its session.
+/* SQL transactions. All tables of a site share one transaction of its session.
  *
- * A link is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
+ * A site is a data directory or cluster as one SQLite connection uses it. A table "joins" when it
  * becomes a participant of the transaction. The session buffers the transaction's writes as one
  * batch. Its protocol also keeps the reads, to validate them at COMMIT (node/session/README.md).
  *
@@ -40,17 +40,17 @@
 #include "vtab/sqlite/statement.h"
 
 /* Discards the reads that the session has recorded for validation. */
-static void discard_reads(struct vtabi_link *link)
+static void discard_reads(struct vtabi_site *site)
 {
-    if (link->session && !node_is_forked(link->node))
-        node_txn_discard_reads(link->session);
-    link->recorded_scope = NODE_READS_SEPARATE;
+    if (site->session && !node_is_forked(site->node))
+        node_txn_discard_reads(site->session);
+    site->recorded_scope = NODE_READS_SEPARATE;
 }
 
-void vtabi_txn_end_statement(struct vtabi_link *link)
+void vtabi_txn_end_statement(struct vtabi_site *site)
 {
-    if (link->recorded_scope == NODE_READS_STATEMENT && !link->joined_count)
-        discard_reads(link);
+    if (site->recorded_scope == NODE_READS_STATEMENT && !site->joined_count)
+        discard_reads(site);
 }
 
 /* Discards the reads of the transaction in which the sentinel of the struct vtabi_host at `arg` was
@@ -62,9 +62,9 @@ static void end_watched_transaction(void *arg)
         return;
 
     host->sentinel.is_set = false;
-    for (struct vtabi_link *link = host->links; link; link = link->next)
-        if (!link->joined_count)
-            discard_reads(link);
+    for (struct vtabi_site *site = host->sites; site; site = site->next)
+        if (!site->joined_count)
+            discard_reads(site);
 }
 
 void vtabi_txn_discard_ended_reads(struct vtabi_host *host)
@@ -83,38 +83,38 @@ static void set_sentinel(struct vtabi_host *host)
     host->is_sentinel_for_statement = host->sentinel.is_exact && sqlite3_get_autocommit(host->db);
 }
 
-int vtabi_txn_hold_snapshot(struct vtabi_link *link, const struct model_table *schema,
+int vtabi_txn_hold_snapshot(struct vtabi_site *site, const struct model_table *schema,
                             struct node_snapshot_hold *out, struct base_err *err)
 {
-    vtabi_txn_discard_ended_reads(link->host); /* the hold must not keep their snapshot */
-    return node_session_hold_snapshot(link->session, schema, out, err);
+    vtabi_txn_discard_ended_reads(site->host); /* the hold must not keep their snapshot */
+    return node_session_hold_snapshot(site->session, schema, out, err);
 }
 
-int vtabi_txn_advance_snapshot(struct vtabi_link *link, struct base_err *err)
+int vtabi_txn_advance_snapshot(struct vtabi_site *site, struct base_err *err)
 {
-    vtabi_txn_discard_ended_reads(link->host);
-    const int rc = node_session_advance_snapshot(link->session, err);
+    vtabi_txn_discard_ended_reads(site->host);
+    const int rc = node_session_advance_snapshot(site->session, err);
     if (rc == BASE_E_CONFLICT)
         return base_err_wrap(err, rc, "a change feed should be read before any table");
     return rc;
 }
 
-static bool records_transaction_reads(const struct vtabi_link *link)
+static bool records_transaction_reads(const struct vtabi_site *site)
 {
-    return link->recorded_scope == NODE_READS_TRANSACTION ||
-           link->recorded_scope == NODE_READS_UNKNOWN_START;
+    return site->recorded_scope == NODE_READS_TRANSACTION ||
+           site->recorded_scope == NODE_READS_UNKNOWN_START;
 }
 
-bool vtabi_txn_has_reads(struct vtabi_link *link)
+bool vtabi_txn_has_reads(struct vtabi_site *site)
 {
-    vtabi_txn_discard_ended_reads(link->host);
-    return records_transaction_reads(link);
+    vtabi_txn_discard_ended_reads(site->host);
+    return records_transaction_reads(site);
 }
 
 int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err)
 {
     vtabi_txn_discard_ended_reads(table->host);
-    if (!node_txn_has_read(table->link->session, table->binding->table->id))
+    if (!node_txn_has_read(table->site->session, table->binding->table->id))
         return BASE_OK;
     return base_err_set(err, BASE_E_CONFLICT,
                         "%s was restored or created again after it had been read: run the "
@@ -124,59 +124,59 @@ int vtabi_txn_check_unread(const struct vtabi_table *table, struct base_err *err
 
 /* Returns INVALID if the transaction would span two stores while it uses transactional tables,
  * because one commit cannot atomically validate reads in one store and write to another. The
- * transaction is about to use a transactional table of `link` if `is_transactional` is set, and
- * otherwise to write to `link`. */
-static int check_single_store(const struct vtabi_link *link, bool is_transactional,
+ * transaction is about to use a transactional table of `site` if `is_transactional` is set, and
+ * otherwise to write to `site`. */
+static int check_single_store(const struct vtabi_site *site, bool is_transactional,
                               struct base_err *err)
 {
-    for (const struct vtabi_link *other = link->host->links; other; other = other->next) {
+    for (const struct vtabi_site *other = site->host->sites; other; other = other->next) {
         const bool is_used = other->joined_count || records_transaction_reads(other);
-        if (other != link &&
+        if (other != site &&
             (is_transactional ? is_used : other->recorded_scope == NODE_READS_TRANSACTION))
             return base_err_set(err, BASE_E_INVALID,
                                 "a transaction that uses transactional tables cannot span both %s "
                                 "and %s: split it, or if they are the same cluster, spell its "
                                 "address the same way",
-                                other->dir, link->dir);
+                                other->dir, site->dir);
     }
     return BASE_OK;
 }
 
 /* Returns INVALID if the open transaction has written the same CQL table through another URL of the
- * cluster. Each URL has its own link, which buffers its own writes, so this table would not see
+ * cluster. Each URL has its own site, which buffers its own writes, so this table would not see
  * them. */
 int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, struct base_err *err)
 {
-    if (!table->link->location || sqlite3_get_autocommit(table->host->db))
+    if (!table->site->location || sqlite3_get_autocommit(table->host->db))
         return BASE_OK;
     for (const struct vtabi_table *other = table->host->tables; other; other = other->next)
-        if (other->wrote && other->link != table->link && other->link->location && other->binding &&
+        if (other->wrote && other->site != table->site && other->site->location && other->binding &&
             base_uuid_equal(other->binding->table->id, table->binding->table->id))
             return base_err_set(err, BASE_E_INVALID,
                                 "%s: the transaction has written this table through %s: commit "
                                 "first, or spell the cluster's address the same way",
-                                table->name, other->link->dir);
+                                table->name, other->site->dir);
     return BASE_OK;
 }
 
 int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
 {
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     if (table->joined)
         return BASE_OK;
 
-    vtabi_txn_end_statement(link);
-    BASE_TRY(check_single_store(link, vtabi_txn_has_reads(link), err));
-    BASE_TRY(node_txn_begin(link->session, err));
+    vtabi_txn_end_statement(site);
+    BASE_TRY(check_single_store(site, vtabi_txn_has_reads(site), err));
+    BASE_TRY(node_txn_begin(site->session, err));
 
-    if (link->joined_count++ == 0) {
-        link->synced_count = 0;
-        link->sync_round = 1;
-        link->savepoint_count = 0;
-        link->isolation = NODE_ISOLATION_NONE;
-        link->has_updated = link->has_cql_write = link->has_conditional_insert = false;
-        link->defers_inserts = link->has_nested_write = false;
-        node_txn_set_read_scope(link->session, sqlite3_get_autocommit(link->host->db)
+    if (site->joined_count++ == 0) {
+        site->synced_count = 0;
+        site->sync_round = 1;
+        site->savepoint_count = 0;
+        site->isolation = NODE_ISOLATION_NONE;
+        site->has_updated = site->has_cql_write = site->has_conditional_insert = false;
+        site->defers_inserts = site->has_nested_write = false;
+        node_txn_set_read_scope(site->session, sqlite3_get_autocommit(site->host->db)
                                                    ? NODE_READS_SEPARATE
                                                    : NODE_READS_TRANSACTION);
     }
@@ -189,56 +189,56 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
 
 void vtabi_txn_leave(struct vtabi_table *table)
 {
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     if (!table->joined)
         return;
 
-    BASE_ASSERT(link && link->joined_count > 0); /* README.md, invariant 3 */
+    BASE_ASSERT(site && site->joined_count > 0); /* README.md, invariant 3 */
     vtabi_write_barrier_clear(&table->host->barrier);
     table->joined = false;
     table->wrote = false;
-    if (table->sync_round == link->sync_round && link->synced_count)
-        link->synced_count--;
+    if (table->sync_round == site->sync_round && site->synced_count)
+        site->synced_count--;
 
-    if (--link->joined_count == 0 && link->session && !node_is_forked(link->node)) {
-        node_txn_end(link->session);
-        vtabi_drops_clear(link);
-        link->has_dropped = link->has_refused_rebuild = false;
-        link->has_failed_copy = link->must_roll_back = link->has_stored = false;
-        link->recorded_scope = NODE_READS_SEPARATE;
+    if (--site->joined_count == 0 && site->session && !node_is_forked(site->node)) {
+        node_txn_end(site->session);
+        vtabi_drops_clear(site);
+        site->has_dropped = site->has_refused_rebuild = false;
+        site->has_failed_copy = site->must_roll_back = site->has_stored = false;
+        site->recorded_scope = NODE_READS_SEPARATE;
     }
 }
 
-static bool is_enlisted(const struct vtabi_link *link)
+static bool is_enlisted(const struct vtabi_site *site)
 {
-    return link->participant && link->participant->joined;
+    return site->participant && site->participant->joined;
 }
 
-static int join_participant(struct vtabi_link *link, struct base_err *err)
+static int join_participant(struct vtabi_site *site, struct base_err *err)
 {
-    if (!link->participant) {
-        link->participant = sqlite3_malloc64(sizeof *link->participant);
-        if (!link->participant)
+    if (!site->participant) {
+        site->participant = sqlite3_malloc64(sizeof *site->participant);
+        if (!site->participant)
             return base_err_no_memory(err, NULL);
-        *link->participant = (struct vtabi_table){.host = link->host, .link = link};
+        *site->participant = (struct vtabi_table){.host = site->host, .site = site};
     }
-    return vtabi_txn_join(link->participant, err);
+    return vtabi_txn_join(site->participant, err);
 }
 
 /* An INSERT of no rows brings the internal table ringlet_enlist into SQLite's transaction. That
- * table passes SQLite's calls on to the participant of every enlisted link. */
-int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
+ * table passes SQLite's calls on to the participant of every enlisted site. */
+int vtabi_txn_enlist(struct vtabi_site *site, struct base_err *err)
 {
-    for (const struct vtabi_link *other = link->host->links; other; other = other->next)
+    for (const struct vtabi_site *other = site->host->sites; other; other = other->next)
         if (is_enlisted(other))
-            return join_participant(link, err);
+            return join_participant(site, err);
 
-    /* xBegin takes no argument, and the link must join there to learn of the open savepoints. */
-    link->host->enlisting_link = link;
-    int rc = vtabi_exec(link->host->db, err, "INSERT INTO %s.ringlet_enlist SELECT 0 WHERE 0",
-                        vtabi_partitioned_choose_enlist_schema(link->host));
-    link->host->enlisting_link = NULL;
-    if (rc == BASE_OK && !is_enlisted(link))
+    /* xBegin takes no argument, and the site must join there to learn of the open savepoints. */
+    site->host->enlisting_site = site;
+    int rc = vtabi_exec(site->host->db, err, "INSERT INTO %s.ringlet_enlist SELECT 0 WHERE 0",
+                        vtabi_partitioned_choose_enlist_schema(site->host));
+    site->host->enlisting_site = NULL;
+    if (rc == BASE_OK && !is_enlisted(site))
         rc = base_err_set(
             err, BASE_E_EXISTS,
             "a table named ringlet_enlist hides Ringlet's internal table of that name; rename it");
@@ -247,14 +247,14 @@ int vtabi_txn_enlist(struct vtabi_link *link, struct base_err *err)
 
 void vtabi_txn_note_failed_copy(const struct vtabi_table *table)
 {
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     table->host->has_failed_rebuild = true;
-    if (!link || !link->node || node_is_forked(link->node) ||
+    if (!site || !site->node || node_is_forked(site->node) ||
         sqlite3_get_autocommit(table->host->db))
         return;
 
-    (void)!vtabi_txn_enlist(link, NULL); /* so that it learns of the end of the transaction */
-    link->has_failed_copy = link->joined_count > 0;
+    (void)!vtabi_txn_enlist(site, NULL); /* so that it learns of the end of the transaction */
+    site->has_failed_copy = site->joined_count > 0;
 }
 
 /* Returns true if the running statement may be the copy of a rebuild. */
@@ -276,21 +276,21 @@ int vtabi_txn_note_result(const struct vtabi_table *table, int sqlite_rc)
 
 void vtabi_txn_note_drop(struct vtabi_host *host)
 {
-    for (struct vtabi_link *link = host->links; link; link = link->next) {
-        link->must_roll_back |= link->has_failed_copy;
-        link->has_dropped = link->joined_count > 0;
+    for (struct vtabi_site *site = host->sites; site; site = site->next) {
+        site->must_roll_back |= site->has_failed_copy;
+        site->has_dropped = site->joined_count > 0;
     }
 }
 
 /* Refuses to commit the DROP of a rebuild of which another step has failed, or will fail. */
 static int check_rebuilds(const struct vtabi_host *host, struct base_err *err)
 {
-    for (struct vtabi_link *link = host->links; link; link = link->next) {
-        if (link->has_refused_rebuild)
+    for (struct vtabi_site *site = host->sites; site; site = site->next) {
+        if (site->has_refused_rebuild)
             return base_err_set(err, BASE_E_INVALID, "nothing was committed: " VTABI_NO_REBUILD);
-        if (link->drops)
-            BASE_TRY(vtabi_drops_prepare_commit(link, err));
-        if (link->must_roll_back)
+        if (site->drops)
+            BASE_TRY(vtabi_drops_prepare_commit(site, err));
+        if (site->must_roll_back)
             return base_err_set(err, BASE_E_CONFLICT,
                                 "the transaction has dropped a table after a CREATE or "
                                 "a copy had failed, which could lose rows; nothing was committed: "
@@ -357,7 +357,7 @@ static bool may_write_namesake(const struct vtabi_table *table)
 int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int conflict,
                                          unsigned *flags, struct base_err *err)
 {
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     sqlite3 *db = table->host->db;
     const bool is_blind = vtabi_table_is_blind(table) && !table->rejects_duplicates;
     *flags = is_blind ? NODE_INSERT_BLIND : 0;
@@ -365,15 +365,15 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int co
     if (!sqlite3_get_autocommit(db)) {
         *flags |= NODE_INSERT_AFTER_BEGIN;
         if (is_blind || table->binding->table->options.transactional ||
-            node_txn_get_protection(link->session, NULL) != NODE_PROTECT_VALUES)
+            node_txn_get_protection(site->session, NULL) != NODE_PROTECT_VALUES)
             return BASE_OK;
-        if (vtabi_txn_has_reads(link))
+        if (vtabi_txn_has_reads(site))
             return refuse_conditions_with_transactional(err);
-        link->has_conditional_insert = true;
+        site->has_conditional_insert = true;
         return BASE_OK;
     }
 
-    if (!link->has_updated && !may_write_namesake(table)) {
+    if (!site->has_updated && !may_write_namesake(table)) {
         const struct vtabi_write_facts facts = vtabi_table_classify_write(table);
 
         /* The only row is written at once, after which the statement must not fail. */
@@ -381,70 +381,70 @@ int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int co
             *flags = NODE_INSERT_ONLY_ROW;
             return vtabi_txn_lock_files(table->host, err);
         }
-        link->defers_inserts = facts.is_insert && !facts.has_results && conflict == SQLITE_ABORT &&
-                               node_txn_get_protection(link->session, NULL) == NODE_PROTECT_RECORD;
+        site->defers_inserts = facts.is_insert && !facts.has_results && conflict == SQLITE_ABORT &&
+                               node_txn_get_protection(site->session, NULL) == NODE_PROTECT_RECORD;
     }
 
-    if (link->defers_inserts && !link->has_nested_write && !link->has_cql_write)
+    if (site->defers_inserts && !site->has_nested_write && !site->has_cql_write)
         *flags |= NODE_INSERT_DEFERRABLE;
     return BASE_OK;
 }
 
-/* Ensures that the end of the explicit transaction, which the link has not joined, is noticed. */
-static void watch_for_end(struct vtabi_link *link)
+/* Ensures that the end of the explicit transaction, which the site has not joined, is noticed. */
+static void watch_for_end(struct vtabi_site *site)
 {
-    struct vtabi_host *host = link->host;
+    struct vtabi_host *host = site->host;
     /* After BEGIN IMMEDIATE, SQLite locks every database, so a sentinel cannot tell this
      * transaction from the next. Join instead. If that fails, an inexact sentinel is used. */
     if (vtabi_txn_sentinel_is_ambiguous(host->db))
-        (void)!vtabi_txn_enlist(link, NULL);
-    if (!link->joined_count)
+        (void)!vtabi_txn_enlist(site, NULL);
+    if (!site->joined_count)
         set_sentinel(host);
 }
 
 /* Implements node_tracker.prepare_access. It chooses which reads of transactional tables the
  * session records for validation. An autocommit SELECT records only its lookups by whole primary
  * key. An explicit transaction records all reads, so its end must be detected: by xCommit or
- * xRollback if the link has joined, and otherwise by a sentinel (fact 5). */
+ * xRollback if the site has joined, and otherwise by a sentinel (fact 5). */
 static int prepare_access(void *arg, const struct model_read *cmd, struct base_err *err)
 {
-    struct vtabi_link *link = arg;
-    struct vtabi_host *host = link->host;
+    struct vtabi_site *site = arg;
+    struct vtabi_host *host = site->host;
     const bool autocommit = sqlite3_get_autocommit(host->db);
 
     vtabi_txn_discard_ended_reads(host);
-    if (autocommit && !link->joined_count) {
+    if (autocommit && !site->joined_count) {
         const bool is_lookup = cmd && cmd->is_transactional_lookup;
         if (is_lookup)
-            link->recorded_scope = NODE_READS_STATEMENT;
-        node_txn_set_read_scope(link->session,
+            site->recorded_scope = NODE_READS_STATEMENT;
+        node_txn_set_read_scope(site->session,
                                 is_lookup ? NODE_READS_STATEMENT : NODE_READS_SEPARATE);
         return BASE_OK;
     }
 
-    if (link->joined_count && link->has_conditional_insert)
+    if (site->joined_count && site->has_conditional_insert)
         return refuse_conditions_with_transactional(err);
-    vtabi_txn_end_statement(link);
-    BASE_TRY(check_single_store(link, true, err));
+    vtabi_txn_end_statement(site);
+    BASE_TRY(check_single_store(site, true, err));
 
-    if (!link->joined_count && !cmd)
-        BASE_TRY(vtabi_txn_enlist(link, err)); /* a write by ringlet_cql must wait for COMMIT */
-    if (!link->joined_count)
-        watch_for_end(link);
+    if (!site->joined_count && !cmd)
+        BASE_TRY(vtabi_txn_enlist(site, err)); /* a write by ringlet_cql must wait for COMMIT */
+    if (!site->joined_count)
+        watch_for_end(site);
 
-    link->recorded_scope = link->joined_count || host->sentinel.is_exact ? NODE_READS_TRANSACTION
+    site->recorded_scope = site->joined_count || host->sentinel.is_exact ? NODE_READS_TRANSACTION
                                                                          : NODE_READS_UNKNOWN_START;
-    node_txn_set_read_scope(link->session, autocommit ? NODE_READS_SEPARATE : link->recorded_scope);
+    node_txn_set_read_scope(site->session, autocommit ? NODE_READS_SEPARATE : site->recorded_scope);
     return BASE_OK;
 }
 
 /* Returns true if a table that takes part in the transaction stands for `schema`, or for the base
  * table of that view. */
-static bool is_written(const struct vtabi_link *link, const struct model_table *schema)
+static bool is_written(const struct vtabi_site *site, const struct model_table *schema)
 {
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
-    for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
-        if (table->joined && table->link == link && table->binding &&
+    for (const struct vtabi_table *table = site->host->tables; table; table = table->next)
+        if (table->joined && table->site == site && table->binding &&
             base_uuid_equal(table->binding->table->id, id))
             return true;
     return false;
@@ -457,74 +457,74 @@ static bool is_written(const struct vtabi_link *link, const struct model_table *
  * explicit transaction any read may be followed by a write. */
 static enum node_tracking choose_tracking(void *arg, const struct model_table *schema)
 {
-    struct vtabi_link *link = arg;
-    struct vtabi_host *host = link->host;
+    struct vtabi_site *site = arg;
+    struct vtabi_host *host = site->host;
     if (sqlite3_get_autocommit(host->db))
-        return link->joined_count && is_written(link, schema) ? NODE_TRACK_LOCKED : NODE_TRACK_NONE;
+        return site->joined_count && is_written(site, schema) ? NODE_TRACK_LOCKED : NODE_TRACK_NONE;
     vtabi_txn_discard_ended_reads(host);
-    vtabi_txn_end_statement(link); /* it would later discard this read too */
-    if (!link->joined_count && !host->sentinel.is_set)
-        watch_for_end(link);
+    vtabi_txn_end_statement(site); /* it would later discard this read too */
+    if (!site->joined_count && !host->sentinel.is_set)
+        watch_for_end(site);
     return NODE_TRACK_RECORDED;
 }
 
 /* Implements node_tracker.is_protected. */
 static bool is_protected(void *arg, const struct model_table *schema)
 {
-    const struct vtabi_link *link = arg;
+    const struct vtabi_site *site = arg;
     const struct base_uuid id = schema->view ? schema->view->table_id : schema->id;
     if (model_table_has_counters(schema))
         return false;
     if (schema->options.transactional)
         return true;
 
-    for (const struct vtabi_table *table = link->host->tables; table; table = table->next)
-        if (table->last_write_wins && table->link == link && table->binding &&
+    for (const struct vtabi_table *table = site->host->tables; table; table = table->next)
+        if (table->last_write_wins && table->site == site && table->binding &&
             base_uuid_equal(table->binding->table->id, id))
             return false;
-    return !link->host->last_write_wins;
+    return !site->host->last_write_wins;
 }
 
 static uint64_t get_busy_timeout_ns(void *arg)
 {
-    const struct vtabi_link *link = arg;
-    return (uint64_t)vtabi_get_busy_timeout_ms(link->host->db) * 1000000;
+    const struct vtabi_site *site = arg;
+    return (uint64_t)vtabi_get_busy_timeout_ms(site->host->db) * 1000000;
 }
 
 /* Returns true if the running statement writes only `table`, and reads it with one cursor at
  * most. */
 static bool is_simple_write(const struct vtabi_table *table)
 {
-    return table->joined && table->link->joined_count == 1 &&
+    return table->joined && table->site->joined_count == 1 &&
            vtabi_table_classify_write(table).is_simple;
 }
 
 void vtabi_txn_choose_locks(const struct vtabi_table *table, bool is_by_key,
                             enum node_isolation *of_plan)
 {
-    struct vtabi_link *link = table->link;
-    if (link->isolation != NODE_ISOLATION_NONE || !sqlite3_get_autocommit(table->host->db))
+    struct vtabi_site *site = table->site;
+    if (site->isolation != NODE_ISOLATION_NONE || !sqlite3_get_autocommit(table->host->db))
         return;
 
     /* A statement that locked its partitions one by one could deadlock with another. */
     if (is_by_key && *of_plan == NODE_ISOLATION_NONE)
         *of_plan =
             is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION : NODE_ISOLATION_LOCK_TABLES;
-    link->isolation = is_by_key ? *of_plan : NODE_ISOLATION_LOCK_TABLES;
+    site->isolation = is_by_key ? *of_plan : NODE_ISOLATION_LOCK_TABLES;
 }
 
-/* Chooses the isolation of a link that takes part in SQLite's transaction. A statement cannot be
+/* Chooses the isolation of a site that takes part in SQLite's transaction. A statement cannot be
  * run again from here, so outside BEGIN it locks before it reads. */
-static enum node_isolation choose_joined_isolation(const struct vtabi_link *link)
+static enum node_isolation choose_joined_isolation(const struct vtabi_site *site)
 {
-    const struct vtabi_host *host = link->host;
+    const struct vtabi_host *host = site->host;
     if (!sqlite3_get_autocommit(host->db))
         return !host->sentinel.is_set && vtabi_is_immediate_transaction(host->db)
                    ? NODE_ISOLATION_LOCK_TABLES
                    : NODE_ISOLATION_TRANSACTION;
 
     const struct vtabi_table *table = host->tables;
-    while (table && !(table->joined && table->link == link))
+    while (table && !(table->joined && table->site == site))
         table = table->next;
     return table && is_simple_write(table) ? NODE_ISOLATION_LOCK_PARTITION
                                            : NODE_ISOLATION_LOCK_TABLES;
@@ -533,14 +533,14 @@ static enum node_isolation choose_joined_isolation(const struct vtabi_link *link
 /* Implements node_tracker.choose_isolation. */
 static enum node_isolation choose_isolation(void *arg)
 {
-    struct vtabi_link *link = arg;
-    struct vtabi_host *host = link->host;
+    struct vtabi_site *site = arg;
+    struct vtabi_host *host = site->host;
     vtabi_txn_discard_ended_reads(host);
 
-    if (link->joined_count) {
-        if (link->isolation == NODE_ISOLATION_NONE)
-            link->isolation = choose_joined_isolation(link);
-        return link->isolation;
+    if (site->joined_count) {
+        if (site->isolation == NODE_ISOLATION_NONE)
+            site->isolation = choose_joined_isolation(site);
+        return site->isolation;
     }
 
     /* The cursors of a trigger close before the statement that has fired it ends. */
@@ -553,8 +553,8 @@ static enum node_isolation choose_isolation(void *arg)
 
     /* Locks must be released at once, so a transaction that takes them joins. */
     if (!host->sentinel.is_set && vtabi_is_immediate_transaction(host->db) &&
-        vtabi_txn_enlist(link, NULL) == BASE_OK)
-        return link->isolation = NODE_ISOLATION_LOCK_TABLES;
+        vtabi_txn_enlist(site, NULL) == BASE_OK)
+        return site->isolation = NODE_ISOLATION_LOCK_TABLES;
 
     if (!host->sentinel.is_set)
         set_sentinel(host);
@@ -563,8 +563,8 @@ static enum node_isolation choose_isolation(void *arg)
 
 static bool is_local_serial(void *arg)
 {
-    const struct vtabi_link *link = arg;
-    return link->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
+    const struct vtabi_site *site = arg;
+    return site->host->serial_consistency == BASE_CL_LOCAL_SERIAL;
 }
 
 const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolation,
@@ -574,35 +574,35 @@ const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolat
                                                .is_local_serial = is_local_serial,
                                                .prepare_access = prepare_access};
 
-int vtabi_txn_prepare_cql_write(struct vtabi_link *link, struct base_err *err)
+int vtabi_txn_prepare_cql_write(struct vtabi_site *site, struct base_err *err)
 {
-    BASE_TRY(vtabi_mixed_check_write(link, false, err));
-    const bool must_join = !link->joined_count && (!sqlite3_get_autocommit(link->host->db) ||
-                                                   vtabi_writes_database(link->host));
+    BASE_TRY(vtabi_mixed_check_write(site, false, err));
+    const bool must_join = !site->joined_count && (!sqlite3_get_autocommit(site->host->db) ||
+                                                   vtabi_writes_database(site->host));
     if (must_join)
-        BASE_TRY(vtabi_txn_enlist(link, err));
-    link->has_cql_write = true;
+        BASE_TRY(vtabi_txn_enlist(site, err));
+    site->has_cql_write = true;
     return BASE_OK;
 }
 
-int vtabi_txn_finish_cql_write(struct vtabi_link *link, struct base_err *err)
+int vtabi_txn_finish_cql_write(struct vtabi_site *site, struct base_err *err)
 {
-    const bool may_change_file = sqlite3_txn_state(link->host->db, NULL) == SQLITE_TXN_WRITE;
-    if (may_change_file && !link->joined_count)
-        return node_sync(link->session, err);
+    const bool may_change_file = sqlite3_txn_state(site->host->db, NULL) == SQLITE_TXN_WRITE;
+    if (may_change_file && !site->joined_count)
+        return node_sync(site->session, err);
     return BASE_OK;
 }
 
-/* Keeps the link in the transaction if `table`, which is about to be dropped, is its only
+/* Keeps the site in the transaction if `table`, which is about to be dropped, is its only
  * participant and the session holds reads or ringlet_cql writes. SQLite sends no xSync to a dropped
  * table, so they would otherwise never be committed. */
 int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err)
 {
-    struct vtabi_link *link = table->link;
-    if (!table->joined || link->joined_count > 1 ||
-        !(link->has_cql_write || vtabi_txn_has_reads(link)))
+    struct vtabi_site *site = table->site;
+    if (!table->joined || site->joined_count > 1 ||
+        !(site->has_cql_write || vtabi_txn_has_reads(site)))
         return BASE_OK;
-    return vtabi_txn_enlist(link, err);
+    return vtabi_txn_enlist(site, err);
 }
 
 int vtabi_txn_begin(sqlite3_vtab *vtab)
@@ -641,19 +641,19 @@ static bool sync_stores(void *arg)
     const struct vtabi_host *host = arg;
     struct base_err err = {0};
 
-    for (const struct vtabi_link *link = host->links; link; link = link->next)
-        if (link->joined_count && node_sync(link->session, &err) != BASE_OK) {
+    for (const struct vtabi_site *site = host->sites; site; site = site->next)
+        if (site->joined_count && node_sync(site->session, &err) != BASE_OK) {
             sqlite3_log(SQLITE_IOERR_FSYNC, "ringlet: %s", err.text);
             return false;
         }
     return true;
 }
 
-/* Ensures that the link's store is synced before SQLite commits a change to a file (fact 6). */
-static int order_commits(struct vtabi_link *link, struct base_err *err)
+/* Ensures that the site's store is synced before SQLite commits a change to a file (fact 6). */
+static int order_commits(struct vtabi_site *site, struct base_err *err)
 {
-    struct vtabi_host *host = link->host;
-    if (link->location || link->temporary)
+    struct vtabi_host *host = site->host;
+    if (site->location || site->temporary)
         return BASE_OK;
 
     /* The barrier spares the sync if SQLite writes nothing. Without one, the store syncs now. */
@@ -661,14 +661,14 @@ static int order_commits(struct vtabi_link *link, struct base_err *err)
     host->barrier.arg = host;
     if (vtabi_write_barrier_set(&host->barrier, host->db))
         return BASE_OK;
-    return node_sync(link->session, err);
+    return node_sync(site->session, err);
 }
 
 /* Returns true if another table has taken the place of `bound` in a cluster, or if it has been
  * frozen since (model/schema/legacy.h). */
-static bool is_replaced(const struct vtabi_link *link, const struct model_table *bound)
+static bool is_replaced(const struct vtabi_site *site, const struct model_table *bound)
 {
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     const struct model_table *now = model_schema_table_by_id(schema, bound->id);
     bool result;
     if (now)
@@ -676,7 +676,7 @@ static bool is_replaced(const struct vtabi_link *link, const struct model_table 
             !base_slice_equal(model_options_get(&now->options.extensions, MODEL_LEGACY_MARK_KEY),
                               model_options_get(&bound->options.extensions, MODEL_LEGACY_MARK_KEY));
     else
-        result = !vtabi_link_can(link, VTABI_OWN_TABLES) &&
+        result = !vtabi_site_can(site, VTABI_OWN_TABLES) &&
                  model_schema_table(schema, bound->keyspace, bound->name);
 
     model_schema_release(schema);
@@ -684,14 +684,14 @@ static bool is_replaced(const struct vtabi_link *link, const struct model_table 
 }
 
 /* Returns CONFLICT if a table that was written has been replaced. */
-static int check_not_replaced(const struct vtabi_link *link, struct base_err *err)
+static int check_not_replaced(const struct vtabi_site *site, struct base_err *err)
 {
-    for (const struct vtabi_table *t = link->host->tables; t; t = t->next) {
-        if (!t->wrote || t->link != link ||
-            t->binding->schema->epoch == node_schema_epoch(link->node))
+    for (const struct vtabi_table *t = site->host->tables; t; t = t->next) {
+        if (!t->wrote || t->site != site ||
+            t->binding->schema->epoch == node_schema_epoch(site->node))
             continue;
 
-        if (is_replaced(link, t->binding->table))
+        if (is_replaced(site, t->binding->table))
             return base_err_set(err, BASE_E_CONFLICT,
                                 "table %s has been replaced; nothing was written: run the "
                                 "statement or the transaction again",
@@ -700,34 +700,34 @@ static int check_not_replaced(const struct vtabi_link *link, struct base_err *er
     return BASE_OK;
 }
 
-static int apply_writes(struct vtabi_link *link, struct base_err *err)
+static int apply_writes(struct vtabi_site *site, struct base_err *err)
 {
     /* The replicas would also refuse a write to a replaced table, but its outcome would
      * then be unknown. */
-    if (link->has_updated && vtabi_link_can(link, VTABI_TRACK_SCHEMA)) {
-        BASE_TRY(node_refresh_schema(link->session, false, err));
-        BASE_TRY(check_not_replaced(link, err));
+    if (site->has_updated && vtabi_site_can(site, VTABI_TRACK_SCHEMA)) {
+        BASE_TRY(node_refresh_schema(site->session, false, err));
+        BASE_TRY(check_not_replaced(site, err));
     }
 
-    const bool has_writes = node_txn_has_writes(link->session);
-    BASE_TRY(node_txn_apply(link->session, err));
-    link->has_stored |= has_writes;
+    const bool has_writes = node_txn_has_writes(site->session);
+    BASE_TRY(node_txn_apply(site->session, err));
+    site->has_stored |= has_writes;
 
     /* The writes come first, because they may hold the rows of a table that is dropped. */
-    if (link->drops)
-        return vtabi_drops_commit(link, err);
+    if (site->drops)
+        return vtabi_drops_commit(site, err);
     return BASE_OK;
 }
 
 /* Returns the code for a COMMIT that has failed with `rc`. It must not invite a retry if an earlier
- * step, or another link, has stored writes. */
+ * step, or another site, has stored writes. */
 static int explain_failed_commit(const struct vtabi_host *host, int rc, struct base_err *err)
 {
-    for (const struct vtabi_link *link = host->links; link; link = link->next)
-        if (link->has_stored && node_code_after_partial_write(rc) != rc)
+    for (const struct vtabi_site *site = host->sites; site; site = site->next)
+        if (site->has_stored && node_code_after_partial_write(rc) != rc)
             return base_err_wrap(err, BASE_E_UNKNOWN,
                                  "partial write: the writes to %s are stored; for the rest",
-                                 link->dir);
+                                 site->dir);
     return rc;
 }
 
@@ -746,26 +746,26 @@ int vtabi_report_duplicate_key(const struct vtabi_table *table, struct base_err 
     return base_err_set(err, BASE_E_CONDITION, "UNIQUE constraint failed: %s", names);
 }
 
-/* Commits the link's writes. It runs when the last joined table gets its xSync. */
-static int commit_link(struct vtabi_link *link, struct base_err *err)
+/* Commits the site's writes. It runs when the last joined table gets its xSync. */
+static int commit_site(struct vtabi_site *site, struct base_err *err)
 {
-    BASE_ASSERT(link->synced_count == link->joined_count); /* README.md, invariant 4 */
+    BASE_ASSERT(site->synced_count == site->joined_count); /* README.md, invariant 4 */
 
     /* Applied writes cannot be undone, so whatever may refuse the commit comes first. */
-    BASE_TRY(check_rebuilds(link->host, err));
-    BASE_TRY(vtabi_owned_prepare_commit(link, err));
-    BASE_TRY(vtabi_txn_lock_files(link->host, err));
+    BASE_TRY(check_rebuilds(site->host, err));
+    BASE_TRY(vtabi_owned_prepare_commit(site, err));
+    BASE_TRY(vtabi_txn_lock_files(site->host, err));
 
-    BASE_TRY(vtabi_mixed_commit(link, apply_writes, err));
+    BASE_TRY(vtabi_mixed_commit(site, apply_writes, err));
 
-    BASE_TRY(vtabi_owned_mark_drops(link, err));
-    return order_commits(link, err);
+    BASE_TRY(vtabi_owned_mark_drops(site, err));
+    return order_commits(site, err);
 }
 
 int vtabi_txn_sync(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     struct base_err err;
     base_err_clear(&err);
 
@@ -773,32 +773,32 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
     if (!table->joined)
         return SQLITE_OK;
 
-    if (table->sync_round == link->sync_round) { /* already counted, so COMMIT is being retried */
-        link->sync_round++;
-        link->synced_count = 0;
+    if (table->sync_round == site->sync_round) { /* already counted, so COMMIT is being retried */
+        site->sync_round++;
+        site->synced_count = 0;
     }
-    table->sync_round = link->sync_round;
-    if (++link->synced_count < link->joined_count)
+    table->sync_round = site->sync_round;
+    if (++site->synced_count < site->joined_count)
         return SQLITE_OK;
 
-    if (node_is_forked(link->node))
+    if (node_is_forked(site->node))
         return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
-    const int rc = commit_link(link, &err);
-    if (rc == BASE_E_CONDITION && link->defers_inserts && table->wrote) {
+    const int rc = commit_site(site, &err);
+    if (rc == BASE_E_CONDITION && site->defers_inserts && table->wrote) {
         (void)vtabi_report_status(vtab, vtabi_report_duplicate_key(table, &err), &err);
         return SQLITE_CONSTRAINT_PRIMARYKEY;
     }
-    return vtabi_report_status(vtab, explain_failed_commit(link->host, rc, &err), &err);
+    return vtabi_report_status(vtab, explain_failed_commit(site->host, rc, &err), &err);
 }
 
 /* Removes the table from a transaction that has ended. The last table completes its DDL,
  * while the transaction still has its locks. */
 static void leave_ended_transaction(struct vtabi_table *table, bool is_committed)
 {
-    if (table->joined && table->link->joined_count == 1)
-        vtabi_owned_end_transaction(table->link, is_committed);
+    if (table->joined && table->site->joined_count == 1)
+        vtabi_owned_end_transaction(table->site, is_committed);
     table->is_new &= !(is_committed && table->wrote);
     vtabi_txn_leave(table);
 }
@@ -815,9 +815,9 @@ int vtabi_txn_commit(sqlite3_vtab *vtab)
 int vtabi_txn_rollback(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct vtabi_link *link = table->link;
-    if (table->joined && link->session && !node_is_forked(link->node))
-        node_txn_end(link->session);
+    struct vtabi_site *site = table->site;
+    if (table->joined && site->session && !node_is_forked(site->node))
+        node_txn_end(site->session);
     leave_ended_transaction(table, false);
     return SQLITE_OK;
 }
@@ -825,43 +825,43 @@ int vtabi_txn_rollback(sqlite3_vtab *vtab)
 int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     struct base_err err = {0};
     table->may_default_ttl = table->has_statement_write = false;
-    if (!table->joined || level < link->savepoint_count)
+    if (!table->joined || level < site->savepoint_count)
         return SQLITE_OK;
-    int rc = node_txn_savepoint(link->session, level, &err);
+    int rc = node_txn_savepoint(site->session, level, &err);
     if (rc == BASE_OK)
-        link->savepoint_count = level + 1;
+        site->savepoint_count = level + 1;
     return vtabi_report_status(vtab, rc, &err);
 }
 
 int vtabi_txn_release(sqlite3_vtab *vtab, int level)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     if (!table->joined)
         return SQLITE_OK;
-    if (link->savepoint_count > level)
-        link->savepoint_count = level;
-    node_txn_savepoint_release(link->session, level);
+    if (site->savepoint_count > level)
+        site->savepoint_count = level;
+    node_txn_savepoint_release(site->session, level);
     return SQLITE_OK;
 }
 
 int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
-    struct vtabi_link *link = table->link;
+    struct vtabi_site *site = table->site;
     if (!table->joined)
         return SQLITE_OK;
-    if (link->savepoint_count > level + 1)
-        link->savepoint_count = level + 1;
-    node_txn_rollback_to(link->session, level);
+    if (site->savepoint_count > level + 1)
+        site->savepoint_count = level + 1;
+    node_txn_rollback_to(site->session, level);
     return SQLITE_OK;
 }
 
-/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting_link to the
- * transaction. A link's participant uses only the transaction fields of struct vtabi_table. */
+/* ringlet_enlist: an empty eponymous table. A write to it joins host->enlisting_site to the
+ * transaction. A site's participant uses only the transaction fields of struct vtabi_table. */
 
 struct enlist_table {
     sqlite3_vtab base; /* must be first */
@@ -886,15 +886,15 @@ static int enlist_connect(sqlite3 *db, void *host, int argc, const char *const *
     return SQLITE_OK;
 }
 
-/* Calls `end`, or `mark` with `level`, for each enlisted link, until one call fails. */
+/* Calls `end`, or `mark` with `level`, for each enlisted site, until one call fails. */
 static int call_participants(sqlite3_vtab *vtab, int (*end)(sqlite3_vtab *),
                              int (*mark)(sqlite3_vtab *, int), int level)
 {
     const struct vtabi_host *host = ((struct enlist_table *)vtab)->host;
-    for (struct vtabi_link *link = host->links; link; link = link->next) {
-        if (!is_enlisted(link))
+    for (struct vtabi_site *site = host->sites; site; site = site->next) {
+        if (!is_enlisted(site))
             continue;
-        sqlite3_vtab *participant = &link->participant->base;
+        sqlite3_vtab *participant = &site->participant->base;
         int rc;
         if (end)
             rc = end(participant);
@@ -967,14 +967,14 @@ static int enlist_destroy(sqlite3_vtab *vtab)
 
 static int enlist_begin(sqlite3_vtab *vtab)
 {
-    struct vtabi_link *link = ((struct enlist_table *)vtab)->host->enlisting_link;
+    struct vtabi_site *site = ((struct enlist_table *)vtab)->host->enlisting_site;
     struct base_err err = {0};
-    if (!link)
+    if (!site)
         return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_INVALID, "ringlet_enlist is for internal use only"),
             &err);
 
-    const int rc = join_participant(link, &err);
+    const int rc = join_participant(site, &err);
     ((struct enlist_table *)vtab)->has_begun = rc == BASE_OK;
     return vtabi_report_status(vtab, rc, &err);
 }

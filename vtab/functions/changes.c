@@ -67,7 +67,7 @@ static int advance_cursor(void *cursor, struct base_err *err)
     const bool is_first = !c->event;
     BASE_TRY(cdc_events_next(c->feed, &c->event, err));
     if (is_first && c->event) /* the end of the pass is now fixed */
-        BASE_TRY(vtabi_txn_advance_snapshot(c->base.link, err));
+        BASE_TRY(vtabi_txn_advance_snapshot(c->base.site, err));
 
     c->base.has_row = c->event != NULL;
     return BASE_OK;
@@ -81,11 +81,11 @@ static int start_scan(void *cursor, int argc, sqlite3_value **argv, struct base_
     if (!table.len)
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_changes('KEYSPACE.TABLE' [, cursor]): no table specified");
-    BASE_TRY(vtabi_function_cursor_open_link(&c->base, false, err));
-    BASE_TRY(vtabi_owned_check_cql(c->base.link, table, err));
+    BASE_TRY(vtabi_function_cursor_open_site(&c->base, false, err));
+    BASE_TRY(vtabi_owned_check_cql(c->base.site, table, err));
     c->base.rowid = 1;
     c->event = NULL;
-    BASE_TRY(cdc_events_open(c->base.link->session, table, since, &c->feed, err));
+    BASE_TRY(cdc_events_open(c->base.site->session, table, since, &c->feed, err));
     cdc_events_use_sql_types(c->feed, sql_list_types);
     return BASE_OK;
 }

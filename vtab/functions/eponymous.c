@@ -3,7 +3,7 @@
  * ringlet_peers. The last three are built from the output of nodetool commands. xFilter
  * materializes all rows at once; there is one per table, metric, rejected row, member or token.
  *
- * Each such table is called a listing. A link is a data directory or cluster as one SQLite
+ * Each such table is called a listing. A site is a data directory or cluster as one SQLite
  * connection uses it. */
 #include "model/schema/database.h"
 #include "vtab/functions/functions.h"
@@ -19,7 +19,7 @@
 struct listing {
     struct vtabi_table_function function; /* must be first */
     /* Appends the cells of all rows to `rows`. It is NULL if the rows come from `command`. */
-    int (*fill)(struct vtabi_link *link, struct base_buf *rows, struct base_err *err);
+    int (*fill)(struct vtabi_site *site, struct base_buf *rows, struct base_err *err);
     const char *command, *array; /* see fill_from_command() */
     const char *const *keys;
 };
@@ -115,7 +115,7 @@ static int64_t sum_json_members(struct base_slice json, const char *a, const cha
 }
 
 /* Appends the store's estimates of the table's row count and bytes on disk. */
-static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
+static void put_sizes(struct base_buf *rows, struct vtabi_site *site,
                       const struct model_table *table)
 {
     BASE_AUTO_BUF(json, VTABI_BUF_MAX);
@@ -124,7 +124,7 @@ static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
     const char *arg = name;
 
     const int rc =
-        name ? admin_run(link->node, NULL, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
+        name ? admin_run(site->node, NULL, "tablestats", &arg, 1, &json, NULL) : BASE_E_NOMEM;
     struct base_slice stats = base_buf_view(&json);
     if (rc == BASE_E_NOMEM)
         base_buf_record(rows, rc);
@@ -141,7 +141,7 @@ static void put_sizes(struct base_buf *rows, struct vtabi_link *link,
 }
 
 /* Appends the row of ringlet_tables that describes `table`. */
-static void put_table_row(struct base_buf *rows, struct vtabi_link *link,
+static void put_table_row(struct base_buf *rows, struct vtabi_site *site,
                           const struct model_table *table)
 {
     char id[37];
@@ -154,26 +154,26 @@ static void put_table_row(struct base_buf *rows, struct vtabi_link *link,
     put_column_names(rows, table->columns + keys + table->clustering_count,
                      table->column_count - keys - table->clustering_count);
     put_text(rows, base_slice_str(id));
-    put_sizes(rows, link, table);
+    put_sizes(rows, site, table);
     put_definition(rows, table);
 
     struct base_err warning = {0};
-    if (node_describe_floor(link->node, table, &warning))
+    if (node_describe_floor(site->node, table, &warning))
         put_text(rows, base_slice_str(warning.text));
     else
         base_buf_add_u8(rows, MODEL_SQL_NULL);
 }
 
-static int fill_tables(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
+static int fill_tables(struct vtabi_site *site, struct base_buf *rows, struct base_err *err)
 {
     (void)err;
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     for (size_t k = 0; k < schema->keyspace_count; k++) {
         if (model_is_system_keyspace(schema->keyspaces[k].name))
             continue; /* Internal tables are hidden, like sqlite_schema. tablestats reports them. */
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
             if (!model_is_database_table(schema->keyspaces[k].tables[t]->name))
-                put_table_row(rows, link, schema->keyspaces[k].tables[t]);
+                put_table_row(rows, site, schema->keyspaces[k].tables[t]);
     }
     model_schema_release(schema);
     return base_buf_end(rows);
@@ -189,10 +189,10 @@ static int put_metric_row(void *rows, const char *name, const char *labels, doub
     return base_buf_end(rows);
 }
 
-static int fill_metrics(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
+static int fill_metrics(struct vtabi_site *site, struct base_buf *rows, struct base_err *err)
 {
     (void)err;
-    return admin_metrics(link->node, put_metric_row, rows);
+    return admin_metrics(site->node, put_metric_row, rows);
 }
 
 /* ringlet_pushes, ringlet_push_rejects. */
@@ -222,9 +222,9 @@ static int put_push_row(void *rows, const struct push_status *status)
     return base_buf_end(rows);
 }
 
-static int fill_pushes(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
+static int fill_pushes(struct vtabi_site *site, struct base_buf *rows, struct base_err *err)
 {
-    return push_list_tables(link->session, put_push_row, rows, err);
+    return push_list_tables(site->session, put_push_row, rows, err);
 }
 
 static int put_reject_row(void *rows, const struct push_reject *reject)
@@ -239,9 +239,9 @@ static int put_reject_row(void *rows, const struct push_reject *reject)
     return base_buf_end(rows);
 }
 
-static int fill_rejects(struct vtabi_link *link, struct base_buf *rows, struct base_err *err)
+static int fill_rejects(struct vtabi_site *site, struct base_buf *rows, struct base_err *err)
 {
-    return push_list_rejects(link->session, put_reject_row, rows, err);
+    return push_list_rejects(site->session, put_reject_row, rows, err);
 }
 
 /* ringlet_status, ringlet_ring, ringlet_peers. */
@@ -290,14 +290,14 @@ static int put_json(struct base_buf *rows, struct base_slice value)
 
 /* Runs a nodetool command and appends a row for each element of its JSON result, or of the result's
  * member `array` if that is not NULL. */
-static int fill_from_command(struct vtabi_link *link, const struct listing *listing,
+static int fill_from_command(struct vtabi_site *site, const struct listing *listing,
                              struct base_buf *rows, struct base_err *err)
 {
     struct base_json_walk walk;
     BASE_AUTO_BUF(json, VTABI_BUF_MAX);
     bool more = false;
     const char *command = listing->command;
-    int rc = admin_execute(link->session, &command, 1, &json, err);
+    int rc = admin_execute(site->session, &command, 1, &json, err);
     struct base_slice response = base_buf_view(&json);
     base_json_walk_begin(&walk,
                          listing->array ? base_json_member(response, listing->array) : response);
@@ -314,12 +314,12 @@ static int start_listing(void *cursor, int argc, sqlite3_value **argv, struct ba
     struct listing_cursor *c = cursor;
     const struct listing *listing = (const struct listing *)c->base.function;
     struct base_buf *rows = &c->base.scratch;
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     (void)argc, (void)argv;
     BASE_ASSERT((size_t)listing->function.result_count <= BASE_COUNT(c->row));
-    BASE_TRY(vtabi_host_open_default_link(c->base.host, false, &link, err));
-    const int rc = listing->fill ? listing->fill(link, rows, err)
-                                 : fill_from_command(link, listing, rows, err);
+    BASE_TRY(vtabi_host_open_default_site(c->base.host, false, &site, err));
+    const int rc = listing->fill ? listing->fill(site, rows, err)
+                                 : fill_from_command(site, listing, rows, err);
     if (rows->len)
         c->rest = base_reader(base_buf_view(rows));
     if (rc == BASE_OK || base_err_code(err))

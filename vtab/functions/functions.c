@@ -2,7 +2,7 @@
  * the views and triggers of an untrusted database cannot call them. The file is not split, because
  * one table registers its static functions, and states which SQL may call each of them.
  *
- * The host is the extension's state for one SQLite connection. A link is a data directory or
+ * The host is the extension's state for one SQLite connection. A site is a data directory or
  * cluster as one SQLite connection uses it. */
 #include "vtab/functions/functions.h"
 #include "base/scoped.h"
@@ -77,14 +77,14 @@ static int version_function(struct call *call, struct base_err *err)
 static int location_function(struct call *call, struct base_err *err)
 {
     (void)err;
-    return call->host->default_link ? return_text(call, call->host->default_link->dir) : BASE_OK;
+    return call->host->default_site ? return_text(call, call->host->default_site->dir) : BASE_OK;
 }
 
 static int plain_cql_function(struct call *call, struct base_err *err)
 {
-    const struct vtabi_link *link = call->host->default_link;
+    const struct vtabi_site *site = call->host->default_site;
     (void)err;
-    sqlite3_result_int(call->context, link && link->node && node_is_cql_only(link->node));
+    sqlite3_result_int(call->context, site && site->node && node_is_cql_only(site->node));
     return BASE_OK;
 }
 
@@ -353,9 +353,9 @@ static int set_batch_mode(struct vtabi_host *host, struct base_slice mode, struc
     if (!unlogged && !base_slice_equal_nocase(mode, BASE_SLICE_LIT("logged")))
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_batch: the mode must be 'logged' or 'unlogged'");
-    for (struct vtabi_link *link = host->links; link; link = link->next) {
-        if (link->session)
-            BASE_TRY(node_session_set_batch(link->session, unlogged, err));
+    for (struct vtabi_site *site = host->sites; site; site = site->next) {
+        if (site->session)
+            BASE_TRY(node_session_set_batch(site->session, unlogged, err));
     }
     host->unlogged = unlogged;
     return BASE_OK;
@@ -442,15 +442,15 @@ static int compute_token(const struct call *call, const struct model_schema *sch
 /* Returns the token of the partition that the arguments name, or else its replicas. */
 static int locate_partition(struct call *call, bool wants_token, struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     int64_t token = 0;
 
     if (call->argc < 2)
         return base_err_set(err, BASE_E_INVALID, "%s('keyspace.table', key, …)", call->name);
-    BASE_TRY(vtabi_host_open_default_link(call->host, true, &link, err));
+    BASE_TRY(vtabi_host_open_default_site(call->host, true, &site, err));
 
     const struct base_slice name = vtabi_value_get_text(call->argv[0]);
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     const struct model_table *table = model_schema_resolve_table(schema, name, "", NULL);
     int rc =
         table
@@ -461,13 +461,13 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
                   call->name, BASE_SLICE_ARG(name));
 
     if (rc == BASE_OK && !wants_token)
-        rc = admin_endpoints(link->node, schema, table->keyspace, token, &call->out, err);
+        rc = admin_endpoints(site->node, schema, table->keyspace, token, &call->out, err);
     model_schema_release(schema);
 
     if (!wants_token)
         return rc == BASE_OK ? return_output(call, MODEL_SQL_JSON) : rc;
     sqlite3_result_int64(call->context, token);
-    return vtabi_suggest_connect(link, rc, err);
+    return vtabi_suggest_connect(site, rc, err);
 }
 
 /* Implements ringlet_token('keyspace.table', key, …), which returns the token of a partition
@@ -491,16 +491,16 @@ static int endpoints_function(struct call *call, struct base_err *err)
 static int changes_cursor_function(struct call *call, struct base_err *err)
 {
     const struct base_slice table = vtabi_value_get_text(call->argv[0]);
-    struct vtabi_link *link;
-    BASE_TRY(vtabi_host_open_default_link(call->host, false, &link, err));
-    BASE_TRY(vtabi_owned_check_cql(link, table, err));
+    struct vtabi_site *site;
+    BASE_TRY(vtabi_host_open_default_site(call->host, false, &site, err));
+    BASE_TRY(vtabi_owned_check_cql(site, table, err));
     if (call->argc == 1)
-        BASE_TRY(cdc_events_put_current_cursor(link->session, table, &call->out, err));
+        BASE_TRY(cdc_events_put_current_cursor(site->session, table, &call->out, err));
     else
         BASE_TRY(cdc_events_put_renewed_cursor(
-            link->session, table, vtabi_value_get_text(call->argv[1]), &call->out, err));
+            site->session, table, vtabi_value_get_text(call->argv[1]), &call->out, err));
 
-    BASE_TRY(vtabi_txn_advance_snapshot(link, err));
+    BASE_TRY(vtabi_txn_advance_snapshot(site, err));
     return call->out.len ? return_output(call, MODEL_SQL_TEXT) : BASE_OK;
 }
 
@@ -508,14 +508,14 @@ static int changes_cursor_function(struct call *call, struct base_err *err)
 static int changes_trim_function(struct call *call, struct base_err *err)
 {
     const struct base_slice table = vtabi_value_get_text(call->argv[0]);
-    struct vtabi_link *link;
-    BASE_TRY(vtabi_host_open_default_link(call->host, false, &link, err));
-    BASE_TRY(vtabi_owned_check_cql(link, table, err));
+    struct vtabi_site *site;
+    BASE_TRY(vtabi_host_open_default_site(call->host, false, &site, err));
+    BASE_TRY(vtabi_owned_check_cql(site, table, err));
     if (!sqlite3_get_autocommit(call->host->db))
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_changes_trim: cannot run in a transaction, because ROLLBACK "
                             "would not bring the changes back; COMMIT first");
-    return cdc_events_trim(link->session, table, vtabi_value_get_text(call->argv[1]), err);
+    return cdc_events_trim(site->session, table, vtabi_value_get_text(call->argv[1]), err);
 }
 
 /* Administration. */
@@ -524,7 +524,7 @@ static int changes_trim_function(struct call *call, struct base_err *err)
 
 static int nodetool_function(struct call *call, struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     const char *words[NODETOOL_WORDS_MAX];
     if (!call->argc || sqlite3_value_type(call->argv[0]) == SQLITE_NULL ||
         call->argc > NODETOOL_WORDS_MAX)
@@ -534,8 +534,8 @@ static int nodetool_function(struct call *call, struct base_err *err)
         words[i] = text ? text : "";
     }
 
-    BASE_TRY(vtabi_host_open_default_link(call->host, true, &link, err));
-    BASE_TRY(admin_execute(link->session, words, (size_t)call->argc, &call->out, err));
+    BASE_TRY(vtabi_host_open_default_site(call->host, true, &site, err));
+    BASE_TRY(admin_execute(site->session, words, (size_t)call->argc, &call->out, err));
     return return_output(call, MODEL_SQL_JSON);
 }
 
@@ -700,20 +700,20 @@ static int import_verdict(void *ctx, const struct node_verdict *v, struct base_e
 static int import_keyspace(struct vtabi_host *host, const char *name, struct base_buf *names,
                            struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
 
-    BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
-    if (vtabi_link_can(link, VTABI_ALTER_LOCALLY) && lacks_definitions(link->node, name))
-        vtabi_store_definitions(link, "main");
+    BASE_TRY(vtabi_host_open_default_site(host, true, &site, err));
+    if (vtabi_site_can(site, VTABI_ALTER_LOCALLY) && lacks_definitions(site->node, name))
+        vtabi_store_definitions(site, "main");
 
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
     int rc = keyspace ? attach_memory_database(host, name, err)
                       : base_err_set(err, BASE_E_NOTFOUND,
                                      "ringlet_import: keyspace %s does not exist in %s; "
                                      "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
-                                     name, link->dir);
-    rc = vtabi_suggest_connect(link, rc, err);
+                                     name, site->dir);
+    rc = vtabi_suggest_connect(site, rc, err);
 
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
         struct node_verdict verdict;
@@ -733,7 +733,7 @@ static int import_keyspace(struct vtabi_host *host, const char *name, struct bas
     if (rc == BASE_OK)
         rc = put_table_names(keyspace, names);
     if (rc == BASE_OK)
-        rc = node_list_verdicts(link->session, keyspace->name, import_verdict,
+        rc = node_list_verdicts(site->session, keyspace->name, import_verdict,
                                 &(struct import){host->db, names}, err);
     model_schema_release(schema);
     return rc;
@@ -768,7 +768,7 @@ static int check_tables_for_backup(struct vtabi_host *host, bool *has_tables, st
 static int write_backup(struct vtabi_host *host, const char *path, uint64_t *size_bytes,
                         struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     bool has_tables;
     if (sqlite3_txn_state(host->db, "main") == SQLITE_TXN_WRITE)
         return base_err_set(err, BASE_E_INVALID,
@@ -779,13 +779,13 @@ static int write_backup(struct vtabi_host *host, const char *path, uint64_t *siz
                             "transaction's snapshot; COMMIT first");
 
     BASE_TRY(check_tables_for_backup(host, &has_tables, err));
-    if (host->default_link && host->default_link->location)
+    if (host->default_site && host->default_site->location)
         return base_err_set(err, BASE_E_INVALID,
                             "the connection uses a cluster; use `ringlet backup create URL DEST`");
-    BASE_TRY(vtabi_host_open_default_link(host, !has_tables, &link, err));
-    if (vtabi_check_files_writable(link, NULL) == BASE_OK)
-        (void)!node_enable_writes(link->node, NULL); /* without it, only an owner can help */
-    return vtabi_backup_write(host->db, link->session, path, VTABI_STORE_SUFFIX, size_bytes, err);
+    BASE_TRY(vtabi_host_open_default_site(host, !has_tables, &site, err));
+    if (vtabi_check_files_writable(site, NULL) == BASE_OK)
+        (void)!node_enable_writes(site->node, NULL); /* without it, only an owner can help */
+    return vtabi_backup_write(host->db, site->session, path, VTABI_STORE_SUFFIX, size_bytes, err);
 }
 
 static int backup_function(struct call *call, struct base_err *err)
@@ -885,7 +885,7 @@ static int restrict_function(struct call *call, struct base_err *err)
 /* The kinds of untrusted SQL that may call a function. */
 enum trust_level {
     TRUSTED_SQL = 0,     /* none: it may take a path or an address, or administer the node */
-    CONSOLE_SQL = 1,     /* after vtab_confine(): it reaches only the default link */
+    CONSOLE_SQL = 1,     /* after vtab_confine(): it reaches only the default site */
     APPLICATION_SQL = 2, /* after vtabi_restrict(): it reaches only the connection's own tables */
     ANY_SQL = CONSOLE_SQL | APPLICATION_SQL,
 };

@@ -25,13 +25,13 @@ struct vtabi_function_cursor {
     sqlite3_vtab_cursor base; /* must be first */
     struct vtabi_host *host;
     const struct vtabi_table_function *function;
-    struct vtabi_link *link; /* NULL until vtabi_function_cursor_open_link() */
+    struct vtabi_site *site; /* NULL until vtabi_function_cursor_open_site() */
     struct base_buf scratch; /* empty when a scan starts */
     sqlite3_int64 rowid;     /* counts from 0, unless `start` sets it */
     bool has_row;
     /* The hold on the statement's snapshot, which lasts from one scan to the next. */
     struct vtabi_function_hold {
-        struct vtabi_link *link; /* NULL if there is none */
+        struct vtabi_site *site; /* NULL if there is none */
         struct node_snapshot_hold snapshot;
     } hold;
     sqlite3_value *arguments[VTABI_ARGUMENTS_MAX]; /* copies; NULL if not given */
@@ -66,10 +66,10 @@ extern const struct vtabi_table_function vtabi_changes_function, vtabi_columns_f
 /* Registers `function`, which must be static. Returns an SQLite result code. */
 int vtabi_table_function_register(struct vtabi_host *host,
                                   const struct vtabi_table_function *function);
-/* Sets c->link as vtabi_host_open_default_link() does, and keeps it open until the scan stops. */
-BASE_MUST int vtabi_function_cursor_open_link(struct vtabi_function_cursor *c, bool create,
+/* Sets c->site as vtabi_host_open_default_site() does, and keeps it open until the scan stops. */
+BASE_MUST int vtabi_function_cursor_open_site(struct vtabi_function_cursor *c, bool create,
                                               struct base_err *err);
-/* Holds the snapshot of c->link for reads of `table`, which may be NULL, until the next scan has
+/* Holds the snapshot of c->site for reads of `table`, which may be NULL, until the next scan has
  * started or the cursor is closed. Returns NOMEM on failure. */
 BASE_MUST int vtabi_function_cursor_hold_snapshot(struct vtabi_function_cursor *c,
                                                   const struct model_table *table,
@@ -101,7 +101,7 @@ BASE_MUST int vtabi_push_forget(struct vtabi_table *table, struct base_err *err)
 
 /* query.c: CQL statements with bound values. */
 
-/* Executes one CQL statement on the default link, with `argv` as its bind values. Appends the
+/* Executes one CQL statement on the default site, with `argv` as its bind values. Appends the
  * result to `out`, and sets *rows if it consists of rows in JSON. */
 BASE_MUST int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc,
                             sqlite3_value **argv, struct base_buf *out, bool *rows,

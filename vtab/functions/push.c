@@ -43,19 +43,19 @@ static int cache_target(struct vtabi_registration *registration,
     return cached->target ? BASE_OK : push_target_new(config, &cached->target, err);
 }
 
-/* Checks that the table's store may be written, and returns a new session of it. The link's own
+/* Checks that the table's store may be written, and returns a new session of it. The site's own
  * session may be reading for the calling statement. */
 static int open_device(struct vtabi_table *table, struct node_session **out, struct base_err *err)
 {
     struct vtabi_host *host = table->host;
     BASE_TRY(vtabi_table_bind(table, err));
-    BASE_TRY(vtabi_check_writable(table->link, err));
-    if (sqlite3_txn_state(host->db, NULL) == SQLITE_TXN_WRITE || table->link->joined_count)
+    BASE_TRY(vtabi_check_writable(table->site, err));
+    if (sqlite3_txn_state(host->db, NULL) == SQLITE_TXN_WRITE || table->site->joined_count)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot run in a transaction that writes; COMMIT first");
 
-    BASE_TRY(node_enable_writes(table->link->node, err));
-    BASE_TRY(node_session_new(table->link->node, out, err));
+    BASE_TRY(node_enable_writes(table->site->node, err));
+    BASE_TRY(node_session_new(table->site->node, out, err));
     node_session_on_interrupt(*out, vtabi_host_is_interrupted, host);
     return BASE_OK;
 }

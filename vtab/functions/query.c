@@ -69,17 +69,17 @@ static bool writes_rows(const struct node_query *query)
 /* Returns INVALID for a TRUNCATE inside BEGIN. It would take effect at once, so ROLLBACK would not
  * restore the rows, and COMMIT would add those that the transaction wrote before it. An open query
  * is refused too, because its snapshot would go on showing the rows. */
-static int refuse_truncate_in_transaction(const struct vtabi_link *link,
+static int refuse_truncate_in_transaction(const struct vtabi_site *site,
                                           const struct node_query *query, struct base_err *err)
 {
     if (cql_prepared_kind(node_query_prepared(query)) != CQL_TRUNCATE)
         return BASE_OK;
 
-    if (!sqlite3_get_autocommit(link->host->db))
+    if (!sqlite3_get_autocommit(site->host->db))
         return base_err_set(err, BASE_E_INVALID,
                             "TRUNCATE cannot run inside a transaction, because it cannot be rolled "
                             "back: commit first, or use DELETE");
-    if (node_session_has_snapshot(link->session))
+    if (node_session_has_snapshot(site->session))
         return base_err_set(err, BASE_E_INVALID,
                             "TRUNCATE cannot run while a query of this connection is open: finish "
                             "the query first, or use DELETE");
@@ -147,37 +147,37 @@ static void log_warnings(const struct node_query *query)
         sqlite3_log(SQLITE_WARNING, "ringlet: %s", texts[i]);
 }
 
-static int prepare_query(struct vtabi_link *link, struct base_slice text, struct node_query **out,
+static int prepare_query(struct vtabi_site *site, struct base_slice text, struct node_query **out,
                          struct base_err *err)
 {
-    BASE_TRY(vtabi_owned_check_cql(link, text, err));
-    return vtabi_suggest_connect(link, node_query_prepare(link->session, text, out, err), err);
+    BASE_TRY(vtabi_owned_check_cql(site, text, err));
+    return vtabi_suggest_connect(site, node_query_prepare(site->session, text, out, err), err);
 }
 
-static int run_query(struct vtabi_link *link, struct node_query *query, const struct values *values,
+static int run_query(struct vtabi_site *site, struct node_query *query, const struct values *values,
                      struct base_buf *out, bool *rows, struct base_err *err)
 {
-    struct vtabi_host *host = link->host;
+    struct vtabi_host *host = site->host;
     const struct node_query_options options = {.consistency = host->consistency,
                                                .serial_consistency = host->serial_consistency};
     const struct cql_result *result;
 
     vtabi_txn_discard_ended_reads(host);
-    BASE_TRY(refuse_truncate_in_transaction(link, query, err));
+    BASE_TRY(refuse_truncate_in_transaction(site, query, err));
     const enum cql_statement_kind kind = cql_prepared_kind(node_query_prepared(query));
     const bool drops_column =
         kind == CQL_ALTER_TABLE && node_query_prepared(query)->statement->alter == CQL_ALTER_DROP;
     if (drops_column || kind == CQL_DROP_TABLE || kind == CQL_DROP_KEYSPACE ||
         kind == CQL_TRUNCATE || kind == CQL_TRANSACTION)
-        BASE_TRY(vtabi_mixed_check_write(link, true, err));
+        BASE_TRY(vtabi_mixed_check_write(site, true, err));
     if (writes_rows(query))
-        BASE_TRY(vtabi_txn_prepare_cql_write(link, err));
+        BASE_TRY(vtabi_txn_prepare_cql_write(site, err));
 
     const int rc = node_query_run(query, values->items, values->count, &options, &result, err);
     if (rc != BASE_OK) /* DDL resolves its names only now */
-        return rc == BASE_E_NOTFOUND ? vtabi_suggest_connect(link, rc, err) : rc;
+        return rc == BASE_E_NOTFOUND ? vtabi_suggest_connect(site, rc, err) : rc;
     if (kind != CQL_SELECT)
-        BASE_TRY(vtabi_txn_finish_cql_write(link, err));
+        BASE_TRY(vtabi_txn_finish_cql_write(site, err));
 
     log_warnings(query);
     *rows = result->kind == CQL_RESULT_ROWS;
@@ -189,13 +189,13 @@ int vtabi_run_cql(struct vtabi_host *host, struct base_slice text, int argc, sql
                   struct base_buf *out, bool *rows, struct base_err *err)
 {
     struct node_query *query;
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     struct values values;
-    BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
-    BASE_TRY(prepare_query(link, text, &query, err));
+    BASE_TRY(vtabi_host_open_default_site(host, true, &site, err));
+    BASE_TRY(prepare_query(site, text, &query, err));
     int rc = values_serialize(&values, query, argc, argv, err);
     if (rc == BASE_OK)
-        rc = run_query(link, query, &values, out, rows, err);
+        rc = run_query(site, query, &values, out, rows, err);
     base_buf_fini(&values.bytes);
     node_query_free(query);
     return rc;
@@ -269,8 +269,8 @@ static int start_query(void *cursor, int argc, sqlite3_value **argv, struct base
     if (argc == 0)
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_query('SELECT …' [, value…]): the statement is missing");
-    BASE_TRY(vtabi_function_cursor_open_link(&c->base, true, err));
-    BASE_TRY(prepare_query(c->base.link, vtabi_value_get_text(argv[0]), &c->query, err));
+    BASE_TRY(vtabi_function_cursor_open_site(&c->base, true, err));
+    BASE_TRY(prepare_query(c->base.site, vtabi_value_get_text(argv[0]), &c->query, err));
     if (!returns_rows(node_query_prepared(c->query)))
         return base_err_set(err, BASE_E_INVALID,
                             "ringlet_query requires a statement that returns rows; use SELECT "
@@ -280,7 +280,7 @@ static int start_query(void *cursor, int argc, sqlite3_value **argv, struct base
     c->base.rowid = 1;
 
     const struct model_table *table = NULL;
-    if (vtabi_link_can(c->base.link, VTABI_PREPARE_CQL))
+    if (vtabi_site_can(c->base.site, VTABI_PREPARE_CQL))
         table = cql_prepared_table(node_query_prepared(c->query));
     BASE_TRY(vtabi_function_cursor_hold_snapshot(&c->base, table, err));
     return fetch_page(c, err);

@@ -65,9 +65,9 @@ static int start_scan(void *cursor, int argc, sqlite3_value **argv, struct base_
         read_limit(argv[BYTES_PER_SECOND], "bytes_per_second", &options.bytes_per_second, err));
     options.jobs = jobs == 0 ? DEFAULT_JOBS : jobs < UINT32_MAX ? (unsigned)jobs : UINT32_MAX;
 
-    BASE_TRY(vtabi_function_cursor_open_link(&c->base, true, err));
+    BASE_TRY(vtabi_function_cursor_open_site(&c->base, true, err));
     BASE_TRY(vtabi_function_cursor_hold_snapshot(&c->base, NULL, err));
-    return node_scan_open(c->base.link->session, &options, &c->scan, err);
+    return node_scan_open(c->base.site->session, &options, &c->scan, err);
 }
 
 static int advance_cursor(void *cursor, struct base_err *err)

@@ -124,28 +124,28 @@ static int choose_plan(sqlite3_vtab *vtab, sqlite3_index_info *info)
     return SQLITE_OK;
 }
 
-static int take_hold(struct vtabi_link *link, const struct model_table *table,
+static int take_hold(struct vtabi_site *site, const struct model_table *table,
                      struct vtabi_function_hold *out, struct base_err *err)
 {
-    BASE_TRY(vtabi_txn_hold_snapshot(link, table, &out->snapshot, err));
-    out->link = link;
-    link->cursor_count++;
+    BASE_TRY(vtabi_txn_hold_snapshot(site, table, &out->snapshot, err));
+    out->site = site;
+    site->cursor_count++;
     return BASE_OK;
 }
 
 static void release_hold(struct vtabi_function_hold hold)
 {
-    if (!hold.link)
+    if (!hold.site)
         return;
 
-    node_session_release_snapshot(hold.link->session, hold.snapshot);
-    hold.link->cursor_count--;
+    node_session_release_snapshot(hold.site->session, hold.snapshot);
+    hold.site->cursor_count--;
 }
 
 int vtabi_function_cursor_hold_snapshot(struct vtabi_function_cursor *c,
                                         const struct model_table *table, struct base_err *err)
 {
-    return take_hold(c->link, table, &c->hold, err);
+    return take_hold(c->site, table, &c->hold, err);
 }
 
 static int open_cursor(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
@@ -162,11 +162,11 @@ static int open_cursor(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     memset(c, 0, function->cursor_size);
 
     /* In a correlated subquery, SQLite closes the previous cursor before this one starts. A failure
-     * to open the link is reported then. */
-    struct vtabi_link *link;
+     * to open the site is reported then. */
+    struct vtabi_site *site;
     if (function->holds_snapshot &&
-        vtabi_host_open_default_link(table->host, false, &link, &err) == BASE_OK &&
-        take_hold(link, NULL, &c->hold, &err) != BASE_OK) {
+        vtabi_host_open_default_site(table->host, false, &site, &err) == BASE_OK &&
+        take_hold(site, NULL, &c->hold, &err) != BASE_OK) {
         sqlite3_free(c);
         return SQLITE_NOMEM;
     }
@@ -178,14 +178,14 @@ static int open_cursor(sqlite3_vtab *vtab, sqlite3_vtab_cursor **out)
     return SQLITE_OK;
 }
 
-int vtabi_function_cursor_open_link(struct vtabi_function_cursor *c, bool create,
+int vtabi_function_cursor_open_site(struct vtabi_function_cursor *c, bool create,
                                     struct base_err *err)
 {
-    struct vtabi_link *link;
-    BASE_ASSERT(!c->link);
-    BASE_TRY(vtabi_host_open_default_link(c->host, create, &link, err));
-    c->link = link;
-    link->cursor_count++;
+    struct vtabi_site *site;
+    BASE_ASSERT(!c->site);
+    BASE_TRY(vtabi_host_open_default_site(c->host, create, &site, err));
+    c->site = site;
+    site->cursor_count++;
     return BASE_OK;
 }
 
@@ -195,9 +195,9 @@ static void reset_cursor(struct vtabi_function_cursor *c)
     if (c->function->stop)
         c->function->stop(c);
     memset(c + 1, 0, c->function->cursor_size - sizeof *c);
-    if (c->link) {
-        BASE_ASSERT(c->link->cursor_count > 0);
-        c->link->cursor_count--;
+    if (c->site) {
+        BASE_ASSERT(c->site->cursor_count > 0);
+        c->site->cursor_count--;
     }
     for (int i = 0; i < c->function->argument_count; i++)
         sqlite3_value_free(c->arguments[i]);

@@ -70,7 +70,7 @@ struct estimate {
 static struct node_estimate get_table_size(const struct vtabi_table *table)
 {
     const struct model_table *schema = table->binding->table;
-    struct node_estimate size = node_estimate_size(table->link->session, schema, NULL);
+    struct node_estimate size = node_estimate_size(table->site->session, schema, NULL);
     const double own_rows = table->wrote ? (double)table->write_usage.rows : 0;
 
     if (size.total < 1)
@@ -102,7 +102,7 @@ static double estimate_value_share(const struct estimate *e, const struct model_
                                    const struct model_index *index)
 {
     const struct node_estimate size =
-        node_estimate_size(e->access->table->link->session, e->access->binding->table, index);
+        node_estimate_size(e->access->table->site->session, e->access->binding->table, index);
 
     /* An unknown index may have few distinct values, so known partitions are preferred to it. */
     double rows = size.per_key > 0 ? size.per_key : sqrt(e->size.total);
@@ -333,7 +333,7 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
     if (is_refused || !access->binding)
         return;
 
-    const enum node_distance distance = node_get_distance(table->link->node);
+    const enum node_distance distance = node_get_distance(table->site->node);
     e.has_flat_costs = access->binding->table->index_count && !vtabi_may_scan(table, plan);
     if (plan->kind == VTABI_PLAN_KEY)
         e.lookups = plan->in ? LIST_LENGTH : 1;
@@ -384,11 +384,11 @@ void vtabi_review_sizes_after_commit(struct vtabi_table *table, uint64_t rows)
     table->sized_rows = table->written_rows;
 
     const struct node_estimate known =
-        node_estimate_size(table->link->session, table->binding->table, NULL);
+        node_estimate_size(table->site->session, table->binding->table, NULL);
     if ((double)table->written_rows < (known.total > 0 ? fmax(known.total / 2, TABLE_ROWS_MIN) : 2))
         return;
 
-    node_refresh_estimates(table->link->session, 0);
+    node_refresh_estimates(table->site->session, 0);
     if (table->is_in_join) {
         table->is_in_join = false;
         table->host->has_stale_plans = true;
@@ -400,7 +400,7 @@ void vtabi_review_sizes_after_read(struct vtabi_table *table, uint32_t planned_r
 {
     struct vtabi_host *host = table->host;
     if (planned_rows && table->binding) {
-        node_refresh_estimates(table->link->session, REFRESH_INTERVAL_MS);
+        node_refresh_estimates(table->site->session, REFRESH_INTERVAL_MS);
         const double change = get_table_size(table).total / planned_rows;
         host->has_stale_plans |= change > REPLAN_FACTOR || change < 1.0 / REPLAN_FACTOR;
     }

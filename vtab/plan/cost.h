@@ -53,7 +53,7 @@ void vtabi_estimate_cost(const struct vtabi_access_path *access, struct vtabi_pl
                          sqlite3_index_info *info);
 
 /* The next two keep the estimates current, and have SQLite plan joins again once their tables have
- * a very different size. They may send a request. The table's link must be open. */
+ * a very different size. They may send a request. The table's site must be open. */
 
 /* Call it from xCommit, with the number of rows that the transaction wrote to the table. */
 void vtabi_review_sizes_after_commit(struct vtabi_table *table, uint64_t rows);

@@ -204,7 +204,7 @@ void vtabi_consume_index_order(struct planner *p)
     bool has_other_terms = false;
     sqlite3_index_info *info = p->info;
     if (!p->binding || info->nOrderBy == 0 || info->nOrderBy > VTABI_PLAN_ORDERS_MAX ||
-        sqlite3_vtab_distinct(info) || !vtabi_link_can(p->table->link, VTABI_RANK_ROWS) ||
+        sqlite3_vtab_distinct(info) || !vtabi_site_can(p->table->site, VTABI_RANK_ROWS) ||
         !copy_orders(p))
         return;
     p->ordering_index = model_index_find_ordered(p->binding->table,
@@ -231,7 +231,7 @@ void vtabi_plan_add_minimum(struct vtabi_plan *plan, struct vtabi_table *table,
     int found = -1;
 
     if (plan->kind != VTABI_PLAN_SCAN || plan->order_count || plan->exact_count < 0 ||
-        !binding->table->index_count || !vtabi_link_can(table->link, VTABI_RANK_ROWS))
+        !binding->table->index_count || !vtabi_site_can(table->site, VTABI_RANK_ROWS))
         return;
 
     for (int column = 0; column < table->first_user_column + table->column_count; column++) {

@@ -325,7 +325,7 @@ static void use_filters(struct planner *p)
     }
 
     /* Over cassandra://, a read of a partition often cannot send its filters. */
-    if (index_count && (p->by_index || vtabi_link_can(p->table->link, VTABI_FILTER_ROWS)))
+    if (index_count && (p->by_index || vtabi_site_can(p->table->site, VTABI_FILTER_ROWS)))
         append_index_names(p, indexes, index_count);
 }
 
@@ -597,7 +597,7 @@ static void append_replicas(struct planner *p)
         const struct model_keyspace *keyspace =
             model_schema_keyspace(binding->schema, binding->table->keyspace);
         binding->replicas_requested = true;
-        if (admin_replicas_open(p->table->link->node, keyspace, &binding->replicas, NULL) !=
+        if (admin_replicas_open(p->table->site->node, keyspace, &binding->replicas, NULL) !=
             BASE_OK)
             return;
     }
@@ -617,7 +617,7 @@ static int bind_for_planning(struct planner *p)
     struct base_err err;
     base_err_clear(&err);
     p->plan.is_unconstrained = p->info->nConstraint == 0;
-    if (p->plan.is_unconstrained && !p->info->nOrderBy && !(table->link && table->link->node))
+    if (p->plan.is_unconstrained && !p->info->nOrderBy && !(table->site && table->site->node))
         return SQLITE_OK;
     const int rc = vtabi_table_bind_for_plan(table, &err);
     if (rc == BASE_OK)

@@ -13,10 +13,10 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
         const struct model_index *index = &binding->table->indexes[i];
         if (index->column == column->id &&
             (index->analysis & (MODEL_ANALYSIS_LOWER_CASE | MODEL_ANALYSIS_CASE_FOLD)) &&
-            vtabi_link_can(table->link, VTABI_FILTER_ROWS))
+            vtabi_site_can(table->site, VTABI_FILTER_ROWS))
             return index;
     }
-    return op == VTABI_OP_IS ? NULL : node_find_index(table->link->node, binding->table, &filter);
+    return op == VTABI_OP_IS ? NULL : node_find_index(table->site->node, binding->table, &filter);
 }
 
 bool vtabi_may_scan(const struct vtabi_table *table, const struct vtabi_plan *plan)

@@ -14,7 +14,7 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sq
     const struct model_live_row *live = &c->row.live;
     int64_t expires_s, writetime_us;
     if (c->run.now_s == 0)
-        c->run.now_s = node_now_s(c->link->node);
+        c->run.now_s = node_now_s(c->site->node);
     if (!model_row_get_times(live->ckey.len ? live->row : live->static_row, &expires_s,
                              &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", c->table->name);

@@ -52,14 +52,14 @@ static bool can_use_batches(const struct cursor *c)
 void vtabi_command_reset(struct cursor *c)
 {
     const struct model_table *table = c->binding->table;
-    const enum node_protection protection = node_txn_get_protection(c->link->session, table);
+    const enum node_protection protection = node_txn_get_protection(c->site->session, table);
     struct vtabi_run *run = &c->run;
     BASE_ASSERT(!c->part); /* README.md, invariant 2 */
 
     run->consistency = c->table->host->consistency;
     run->has_snapshot = protection == NODE_PROTECT_SNAPSHOT;
     run->notes_values = protection == NODE_PROTECT_VALUES;
-    run->is_remote = node_max_concurrent_reads(c->link->session) > 1;
+    run->is_remote = node_max_concurrent_reads(c->site->session) > 1;
     run->indexed_list = NULL;
 
     c->cmd.reversed = c->plan.reversed;
@@ -105,7 +105,7 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
 {
     struct vtabi_filters *filters = c->filters;
     const size_t count = c->plan.filter_count;
-    const bool pushes_all = c->plan.is_search && vtabi_link_can(c->link, VTABI_FILTER_ROWS);
+    const bool pushes_all = c->plan.is_search && vtabi_site_can(c->site, VTABI_FILTER_ROWS);
     /* With an index, a lookup could not tell an absent row from one that does not match, and
      * could not be remembered for other operands. */
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
@@ -126,8 +126,8 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     }
 
     /* After a write in the transaction, each value's read could be a scan of its own. */
-    const struct vtabi_link *link = c->link;
-    const bool has_written = link->joined_count && (link->has_updated || link->has_cql_write);
+    const struct vtabi_site *site = c->site;
+    const bool has_written = site->joined_count && (site->has_updated || site->has_cql_write);
     if (c->plan.kind == VTABI_PLAN_SCAN && c->cmd.filter_count == 0 && !has_written &&
         !c->plan.grouped)
         c->run.indexed_list =

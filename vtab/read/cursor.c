@@ -1,7 +1,7 @@
 /* The cursor methods of the virtual table. xFilter chooses a strategy, which produces the rows, and
  * this file applies the plan's filters and limit to them. A run is the work of one xFilter call.
  *
- * A link is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
+ * A site is a data directory or cluster as one SQLite connection uses it. A binding maps a virtual
  * table's columns to one snapshot of the CQL schema.
  *
  * 1. A cursor holds the binding and the read that it started with. COMMIT and ROLLBACK do not
@@ -173,21 +173,21 @@ static inline void release_kept_reads(struct cursor *c)
         vtabi_lookups_free(c);
 }
 
-/* Detaches the cursor, which has no run, from its link. */
+/* Detaches the cursor, which has no run, from its site. */
 static inline void cursor_detach(struct cursor *c)
 {
-    if (!c->link)
+    if (!c->site)
         return;
-    BASE_ASSERT(c->link->cursor_count > 0); /* README.md, invariant 1 */
-    c->link->cursor_count--;
+    BASE_ASSERT(c->site->cursor_count > 0); /* README.md, invariant 1 */
+    c->site->cursor_count--;
     release_kept_reads(c);
 
     c->execution.confirmed_at = 0;
     if (c->execution.trail)
-        node_trail_release(c->link->session, c->execution.trail);
+        node_trail_release(c->site->session, c->execution.trail);
     c->execution.trail = NULL;
-    node_session_release_snapshot(c->link->session, c->execution.hold);
-    c->link = NULL;
+    node_session_release_snapshot(c->site->session, c->execution.hold);
+    c->site = NULL;
 }
 
 /* Releases the cursor's binding and all that depends on it. */
@@ -249,8 +249,8 @@ static void pass_on(struct vtabi_handle *closing, struct vtabi_handle *opened)
 static inline void end_execution(struct cursor *c)
 {
     struct vtabi_execution *e = &c->execution;
-    if (c->link && c->binding && c->binding->table->options.transactional)
-        vtabi_txn_end_statement(c->link);
+    if (c->site && c->binding && c->binding->table->options.transactional)
+        vtabi_txn_end_statement(c->site);
     if (c->plan.shape)
         vtabi_plan_review_limit(&c->plan, c->table, e->usage.rows);
     vtabi_usage_end(&e->usage, c->table, e->outline, &get_history(c)->quiet_until_ns);
@@ -273,7 +273,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
         pass_on(handle, newest);
 
     struct cursor *c = handle->cursor;
-    const uint32_t planned_rows = c->execution.filter_calls && c->link ? c->plan.planned_rows : 0;
+    const uint32_t planned_rows = c->execution.filter_calls && c->site ? c->plan.planned_rows : 0;
     if (c->execution.filter_calls)
         end_execution(c);
     if (planned_rows || table->host->has_stale_plans)
@@ -293,7 +293,7 @@ int vtabi_cursor_close(sqlite3_vtab_cursor *cursor)
 __attribute__((cold, noinline)) static int change_binding(struct cursor *c, struct base_err *err)
 {
     if ((c->execution.has_hit || c->execution.has_miss) && c->binding)
-        BASE_TRY(node_check_table_intact(c->link->node, c->binding->table,
+        BASE_TRY(node_check_table_intact(c->site->node, c->binding->table,
                                          c->binding->schema->epoch, err));
 
     cursor_unbind(c);
@@ -315,16 +315,16 @@ static inline int cursor_bind(struct cursor *c, struct base_err *err)
     if (c->binding != table->binding)
         BASE_TRY(change_binding(c, err));
 
-    if (c->link != table->link) {
+    if (c->site != table->site) {
         cursor_detach(c);
-        BASE_TRY(vtabi_txn_hold_snapshot(table->link, c->binding->table, &c->execution.hold, err));
-        c->link = table->link;
-        c->link->cursor_count++;
+        BASE_TRY(vtabi_txn_hold_snapshot(table->site, c->binding->table, &c->execution.hold, err));
+        c->site = table->site;
+        c->site->cursor_count++;
     }
 
     if (table->is_mirrored)
         vtabi_drops_note_read(table);
-    return c->link->location ? vtabi_txn_check_cluster_alias(table, err) : BASE_OK;
+    return c->site->location ? vtabi_txn_check_cluster_alias(table, err) : BASE_OK;
 }
 
 /* Returns STALE for a plan that was made while the table had another primary key or its schema was
@@ -382,7 +382,7 @@ static inline void begin_execution(struct cursor *c, const char *idx_str)
     }
 
     e->usage = (struct vtabi_usage){.is_full_scan = c->plan.is_full_scan};
-    vtabi_usage_begin(&e->usage, c->table->link);
+    vtabi_usage_begin(&e->usage, c->table->site);
 }
 
 static inline bool has_plan(const struct cursor *c, const char *idx_str)
@@ -490,8 +490,8 @@ __attribute__((noinline)) static int test_row(struct cursor *c, bool *match, str
         BASE_TRY(vtabi_filters_match(c->filters->all, count, &c->row, match, err));
     }
 
-    if (!*match && c->link->joined_count && c->strategy == c->reader && !c->run.uses_lookups &&
-        sqlite3_get_autocommit(c->link->host->db))
+    if (!*match && c->site->joined_count && c->strategy == c->reader && !c->run.uses_lookups &&
+        sqlite3_get_autocommit(c->site->host->db))
         node_read_reject_row(c->part->read, &c->row.live);
 
     /* The rows that a scan rejects would exceed the limit on noted values. */
@@ -555,7 +555,7 @@ static inline void reset_write_state(struct cursor *c)
     if (table->static_increments.count)
         vtabi_key_set_clear(&table->static_increments);
 
-    if (c->link->joined_count && c->run.has_snapshot)
+    if (c->site->joined_count && c->run.has_snapshot)
         vtabi_txn_choose_locks(table, c->plan.kind != VTABI_PLAN_SCAN && c->request.part_count <= 1,
                                &get_history(c)->write_isolation);
 }
@@ -578,7 +578,7 @@ static inline int start_run(struct cursor *c, const char *idx_str, int argc, sql
 static inline bool repeat_run(struct cursor *c, const char *idx_str, int argc, sqlite3_value **argv)
 {
     if (!c->single.pinned || !c->prepared.is_valid || !has_plan(c, idx_str) ||
-        c->binding != c->table->binding || c->link->owned_changes)
+        c->binding != c->table->binding || c->site->owned_changes)
         return false;
 
     c->run.visited_rows = 0;

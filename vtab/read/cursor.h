@@ -72,7 +72,7 @@ struct vtabi_run {
 struct vtabi_execution {
     uint64_t opened_at; /* host->filter_count at xOpen */
     uint64_t filter_calls;
-    struct node_snapshot_hold hold; /* on the session of the cursor's link, if that is set */
+    struct node_snapshot_hold hold; /* on the session of the cursor's site, if that is set */
     struct node_trail *trail;       /* see node_read_open_with_trail(); may be NULL */
     bool has_hit, has_miss;         /* a read has yielded a row, or one has been empty */
     bool is_miss_unconfirmed;       /* no miss has been confirmed since the last empty read */
@@ -102,7 +102,7 @@ struct cursor {
     struct vtabi_table *table;
     struct cursor *next_open;      /* in host->cursors */
     struct vtabi_binding *binding; /* NULL before the first xFilter */
-    struct vtabi_link *link;       /* counts this cursor in its cursor_count */
+    struct vtabi_site *site;       /* counts this cursor in its cursor_count */
     struct vtabi_output *outputs;  /* by declared index; NULL if `binding` is */
     /* Both are NULL outside a run. They are equal unless the rows are sorted. */
     const struct vtabi_strategy *strategy, *reader;
@@ -191,7 +191,7 @@ BASE_MUST int vtabi_command_bind(struct cursor *c, int argc, sqlite3_value **arg
 
 /* part.c: the read of one part. Its functions fail as the session's reads do. */
 
-/* Opens a read like node_read_open(), for vtabi_link_release_read(). *read is NULL on failure. */
+/* Opens a read like node_read_open(), for vtabi_site_release_read(). *read is NULL on failure. */
 BASE_MUST int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd,
                                      struct node_read **read, struct base_err *err);
 /* Opens the read of part->cmd. After a failure the part is not open. */

@@ -436,7 +436,7 @@ int vtabi_check_time_unit(const struct vtabi_table *table, enum vtabi_hidden_col
                           sqlite3_value *value, struct base_err *err)
 {
     const int type = sqlite3_value_numeric_type(value);
-    const double n = sqlite3_value_double(value), now_s = (double)node_now_s(table->link->node);
+    const double n = sqlite3_value_double(value), now_s = (double)node_now_s(table->site->node);
     if (type != SQLITE_TEXT && type != SQLITE_BLOB && fabs(n - now_s) > PRESENT_S &&
         fabs(n / 1000 - now_s) > PRESENT_S)
         return BASE_OK;

@@ -36,7 +36,7 @@ static size_t list_partitions(struct cursor *c, size_t first, struct part_read *
         return 1; /* the transaction must learn which rows are absent */
 
     const size_t left = request->part_count - first;
-    size_t count = node_keys_per_read(c->link->session, c->binding->table, request->part_count);
+    size_t count = node_keys_per_read(c->site->session, c->binding->table, request->part_count);
     count = count < left ? count : left;
     if (count < 2 ||
         vtabi_request_list_partitions(request, first, count, &part->cmd.row_keys) != BASE_OK)
@@ -138,7 +138,7 @@ static int open_lookups(struct cursor *c, struct base_err *err)
 static int open_next_reads(struct cursor *c, struct base_err *err)
 {
     const struct model_table *table = c->binding->table;
-    struct node_session *session = c->link->session;
+    struct node_session *session = c->site->session;
     if (!c->list || !c->list->position)
         BASE_TRY(reserve_parts(c, err));
 
@@ -163,7 +163,7 @@ static int open_next_reads(struct cursor *c, struct base_err *err)
 
 static void close_first_part(struct cursor *c)
 {
-    vtabi_link_release_read(c->link, vtabi_part_end(c));
+    vtabi_site_release_read(c->site, vtabi_part_end(c));
     c->list->first_open++;
     c->list->open_count--;
 }

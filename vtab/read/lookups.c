@@ -85,7 +85,7 @@ static void discard_group(struct cursor *c)
 {
     struct vtabi_lookups *l = c->lookups;
     for (; l->count; l->count--)
-        vtabi_link_release_read(c->link, l->group[l->count - 1].read);
+        vtabi_site_release_read(c->site, l->group[l->count - 1].read);
     l->next = 0;
     base_arena_reset(&l->group_arena);
 }
@@ -94,7 +94,7 @@ void vtabi_lookups_free(struct cursor *c)
 {
     struct vtabi_lookups *l = c->lookups;
     discard_group(c);
-    vtabi_forecast_fini(&l->forecast, c->link->host);
+    vtabi_forecast_fini(&l->forecast, c->site->host);
     base_arena_fini(&l->group_arena);
     base_arena_fini(&l->arena);
     base_buf_fini(&l->key);
@@ -106,15 +106,15 @@ void vtabi_lookups_free(struct cursor *c)
 
 static bool has_changed(const struct cursor *c)
 {
-    return c->lookups->version != node_get_read_version(c->link->session, c->binding->table);
+    return c->lookups->version != node_get_read_version(c->site->session, c->binding->table);
 }
 
 /* Enforces rule 3 and the limit on memory. The cursor has no open part. */
 static void discard_outdated(struct cursor *c)
 {
     struct vtabi_lookups *l = c->lookups;
-    vtabi_txn_discard_ended_reads(c->link->host);
-    const int mode = sqlite3_get_autocommit(c->link->host->db) << 2 | c->run.has_snapshot << 1 |
+    vtabi_txn_discard_ended_reads(c->site->host);
+    const int mode = sqlite3_get_autocommit(c->site->host->db) << 2 | c->run.has_snapshot << 1 |
                      c->cmd.prefers_own_writes;
     if (has_changed(c) || mode != l->mode)
         discard_group(c);
@@ -124,7 +124,7 @@ static void discard_outdated(struct cursor *c)
 
     base_arena_reset(&l->arena);
     l->results = (struct base_hash_table){.arena = &l->arena};
-    l->version = node_get_read_version(c->link->session, c->binding->table);
+    l->version = node_get_read_version(c->site->session, c->binding->table);
     l->trail_version = node_trail_get_version(c->execution.trail);
     l->abandoned_count = 0;
     l->mode = mode;
@@ -142,9 +142,9 @@ uint64_t vtabi_lookups_get_arrival(const struct cursor *c)
 static bool is_after_outer_row(const struct cursor *c, uint64_t requested_at)
 {
     const uint64_t source = c->lookups->forecast.source_plan_id;
-    for (const struct cursor *o = c->link->host->cursors; o && !c->run.has_snapshot;
+    for (const struct cursor *o = c->site->host->cursors; o && !c->run.has_snapshot;
          o = o->next_open)
-        if (vtabi_cursor_may_drive(o, c) && o->link == c->link &&
+        if (vtabi_cursor_may_drive(o, c) && o->site == c->site &&
             (!source || o->plan.id == source) && vtabi_lookups_get_arrival(o) > requested_at)
             return false;
     return true;
@@ -264,12 +264,12 @@ static int fetch_group(struct cursor *c, struct base_err *err)
     size_t opened = 0, size_bytes = 0;
     int rc = BASE_OK;
 
-    node_read_group_begin(c->link->session);
+    node_read_group_begin(c->site->session);
     while (opened < l->count &&
            (rc = vtabi_cursor_open_read(c, l->group[opened].cmd, &l->group[opened].read, err)) ==
                BASE_OK)
         opened++;
-    node_read_group_end(c->link->session);
+    node_read_group_end(c->site->session);
 
     /* The reads after a failed one are dropped, because each might wait for its own timeout. So are
      * those for which no memory is left. */
@@ -277,7 +277,7 @@ static int fetch_group(struct cursor *c, struct base_err *err)
     for (l->count = 0; l->count < opened && len && size_bytes < MEMORY_MAX; size_bytes += len)
         len = node_read_await(l->group[l->count++].read);
     for (size_t i = l->count; i < opened; i++)
-        vtabi_link_release_read(c->link, l->group[i].read);
+        vtabi_site_release_read(c->site, l->group[i].read);
     l->page_bytes = size_bytes / (opened ? l->count : 1);
 
     /* After a conflict the session may have given up its snapshot, so that cannot be ignored. */
@@ -293,7 +293,7 @@ static bool uses_list(const struct cursor *c)
 {
     return vtabi_cursor_looks_up_rows(c) && !c->plan.prefix_count && !c->cmd.reversed &&
            c->lookups->page_bytes <= SMALL_PAGE_BYTES &&
-           node_keys_per_read(c->link->session, c->binding->table, NODE_GROUPED_READS_MAX) > 1;
+           node_keys_per_read(c->site->session, c->binding->table, NODE_GROUPED_READS_MAX) > 1;
 }
 
 static int compare_keys(const void *a, const void *b)
@@ -339,9 +339,9 @@ static void fetch_list(struct cursor *c)
                     retain_row(&l->group_arena, &sorted[i]->row);
         }
 
-    vtabi_link_release_read(c->link, read);
+    vtabi_site_release_read(c->site, read);
     l->page_bytes = l->group_arena.size_bytes / NODE_GROUPED_READS_MAX;
-    l->received_at = node_get_read_clock(c->link->session);
+    l->received_at = node_get_read_clock(c->site->session);
     if (!is_ok)
         l->count = 0;
 }
@@ -351,8 +351,8 @@ static size_t choose_group_size(const struct cursor *c)
 {
     const struct vtabi_lookups *l = c->lookups;
     size_t size = c->plan.kind == VTABI_PLAN_SCAN ? INDEX_GROUP_MAX : NODE_GROUPED_READS_MAX;
-    if (node_is_cql_only(c->link->node) && !uses_list(c)) /* each read needs a connection */
-        size = node_max_concurrent_reads(c->link->session);
+    if (node_is_cql_only(c->site->node) && !uses_list(c)) /* each read needs a connection */
+        size = node_max_concurrent_reads(c->site->session);
     if (l->page_bytes > GROUP_BYTES_MAX / size)
         size = 1 + GROUP_BYTES_MAX / l->page_bytes;
 
@@ -365,7 +365,7 @@ static int get_reward(const struct cursor *c)
 {
     if (c->lookups->page_bytes > SMALL_PAGE_BYTES || c->plan.kind == VTABI_PLAN_SCAN)
         return 2 * GUESS_COST;
-    return (c->run.has_snapshot || (node_is_cql_only(c->link->node) && !uses_list(c)) ? 3 : 4) *
+    return (c->run.has_snapshot || (node_is_cql_only(c->site->node) && !uses_list(c)) ? 3 : 4) *
            GUESS_COST;
 }
 
@@ -393,7 +393,7 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
     discard_group(c);
     if (!is_predicted || f->position == f->coming.len)
         vtabi_forecast_renew(f, c, size * ROWS_PER_GUESS);
-    l->requested_at = node_get_read_clock(c->link->session);
+    l->requested_at = node_get_read_clock(c->site->session);
     add_commands(c);
     l->first_guess = l->count;
 
@@ -403,7 +403,7 @@ static int prefetch(struct cursor *c, int argc, sqlite3_value **argv, struct bas
     for (int i = 0; i < argc; i++)
         guess[i] = argv[i];
     for (size_t at = f->position;
-         l->count < size && vtabi_forecast_next(f, c->link->host, &at, guess);)
+         l->count < size && vtabi_forecast_next(f, c->site->host, &at, guess);)
         if (vtabi_cursor_prepare(c, argc, guess, err) == BASE_OK &&
             c->run.consistency == consistency)
             add_commands(c);
@@ -430,7 +430,7 @@ int vtabi_lookups_begin(struct cursor *c, int argc, sqlite3_value **argv, struct
 {
     if (c->plan.kind == VTABI_PLAN_KEY || (c->ranked && !vtabi_ranked_is_small_lookup(c)) ||
         c->search || c->request.part_count > PARTS_MAX || argc > VTABI_LOOKUP_ARGUMENTS_MAX ||
-        !node_may_reuse_reads(c->link->session, c->binding->table))
+        !node_may_reuse_reads(c->site->session, c->binding->table))
         return BASE_OK;
 
     struct vtabi_lookups *l = c->lookups;
@@ -503,7 +503,7 @@ int vtabi_lookups_open(struct cursor *c, struct part_read *part, struct base_err
     const bool expects_large =
         2 * l->abandoned_count > l->results.count && r->stage == FIRST_ATTEMPT;
     r->size_bytes = expects_large ? SMALL_RESULT_MAX : 0;
-    r->requested_at = p ? l->requested_at : node_get_read_clock(c->link->session);
+    r->requested_at = p ? l->requested_at : node_get_read_clock(c->site->session);
     part->result = r->stage == TOO_LARGE ? NULL : r;
     part->cmd.values &= r->stage != SECOND_ATTEMPT;
     if (!p)

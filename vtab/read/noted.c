@@ -12,7 +12,7 @@ static int note_nulls(struct cursor *c, const struct model_live_row *row,
         const int column = c->binding->cells[i];
         const struct model_column *stored = c->binding->columns[column];
         if (stored->kind == kind && vtabi_is_column_used(c->plan.columns_used, column))
-            BASE_TRY(node_txn_note_values(c->link->session, c->binding->table, row, stored, err));
+            BASE_TRY(node_txn_note_values(c->site->session, c->binding->table, row, stored, err));
     }
     return BASE_OK;
 }
@@ -109,7 +109,7 @@ static int note_in_base_row(struct cursor *c, const struct model_column *read,
 
     BASE_TRY(encode_keys(table, &row, arena, err));
     for (size_t i = 0; i <= key_count; i++)
-        BASE_TRY(node_txn_note_values(c->link->session, table, &row, columns[i], err));
+        BASE_TRY(node_txn_note_values(c->site->session, table, &row, columns[i], err));
     return BASE_OK;
 }
 
@@ -120,6 +120,6 @@ int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err)
     if (!stored)
         return BASE_OK;
     if (!c->binding->table->view)
-        return node_txn_note_values(c->link->session, c->binding->table, &c->row.live, stored, err);
+        return node_txn_note_values(c->site->session, c->binding->table, &c->row.live, stored, err);
     return note_in_base_row(c, stored, &arena, err);
 }

@@ -9,11 +9,11 @@
 int vtabi_cursor_open_read(struct cursor *c, const struct model_read *cmd, struct node_read **read,
                            struct base_err *err)
 {
-    *read = vtabi_link_take_read(c->link);
-    const int rc = node_read_open_with_trail(c->link->session, c->binding->table, cmd,
+    *read = vtabi_site_take_read(c->site);
+    const int rc = node_read_open_with_trail(c->site->session, c->binding->table, cmd,
                                              c->run.consistency, &c->execution.trail, read, err);
     if (rc != BASE_OK) {
-        vtabi_link_release_read(c->link, *read);
+        vtabi_site_release_read(c->site, *read);
         *read = NULL;
     }
     return rc;
@@ -37,12 +37,12 @@ int vtabi_part_open(struct cursor *c, struct part_read *part, struct base_err *e
 int vtabi_parts_look_up(struct cursor *c, bool is_first,
                         int (*open)(struct cursor *c, struct base_err *err), struct base_err *err)
 {
-    const struct vtabi_link *link = c->link;
-    const bool may_repeat = is_first && link->recorded_scope != NODE_READS_STATEMENT;
+    const struct vtabi_site *site = c->site;
+    const bool may_repeat = is_first && site->recorded_scope != NODE_READS_STATEMENT;
 
     int rc = open(c, err);
     for (int tries = 1; rc == BASE_E_CONFLICT && may_repeat &&
-                        link->recorded_scope == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
+                        site->recorded_scope == NODE_READS_STATEMENT && tries < LOOKUP_TRIES_MAX;
          tries++) {
         c->reader->stop(c);
         base_err_clear(err);
@@ -59,7 +59,7 @@ struct node_read *vtabi_part_end(struct cursor *c)
     c->row.vectors.count = 0;
 
     if (c->ranked)
-        c->execution.ranked_at = node_get_read_clock(c->link->session);
+        c->execution.ranked_at = node_get_read_clock(c->site->session);
     if (read)
         usage->has_uncounted_tombstones |= !node_read_count_tombstones(read, &usage->tombstones);
     return read;
@@ -70,7 +70,7 @@ struct node_read *vtabi_part_end(struct cursor *c)
 /* Returns STALE if the table has lost data since the cursor was bound to it. */
 static int check_table_intact(const struct cursor *c, struct base_err *err)
 {
-    return node_check_table_intact(c->link->node, c->binding->table, c->binding->schema->epoch,
+    return node_check_table_intact(c->site->node, c->binding->table, c->binding->schema->epoch,
                                    err);
 }
 
@@ -80,7 +80,7 @@ static int check_other_cursors(struct cursor *c, struct base_err *err)
 {
     for (const struct cursor *o = c->table->host->cursors; o; o = o->next_open) {
         if (o == c || !(o->execution.has_hit || o->execution.has_miss) || !o->binding ||
-            o->link != c->link || o->plan.statement_number != c->plan.statement_number)
+            o->site != c->site || o->plan.statement_number != c->plan.statement_number)
             continue;
         c->execution.has_hit |= o->execution.has_hit && o->binding->table == c->binding->table;
         BASE_TRY(check_table_intact(o, err));
@@ -100,7 +100,7 @@ static int check_first_result(struct cursor *c, struct part_read *part, bool is_
         !is_hit &&
         (!c->run.uses_lookups || vtabi_lookups_get_arrival(c) > c->execution.confirmed_at);
     if (c->run.has_snapshot &&
-        node_txn_get_protection(c->link->session, c->binding->table) == NODE_PROTECT_RECORD)
+        node_txn_get_protection(c->site->session, c->binding->table) == NODE_PROTECT_RECORD)
         return base_err_set(err, BASE_E_CONFLICT,
                             "a node has taken over the store during the statement; run it again");
 
@@ -129,7 +129,7 @@ int vtabi_part_fetch(struct cursor *c, struct base_err *err)
     if (live->pkey.len) {
         const uint64_t rows = c->row.vectors.count ? c->row.vectors.count : 1;
         c->execution.usage.rows += rows;
-        vtabi_count_rows(&c->link->host->row_counts.read, rows);
+        vtabi_count_rows(&c->site->host->row_counts.read, rows);
     }
     return BASE_OK;
 }
@@ -138,11 +138,11 @@ int vtabi_part_fetch(struct cursor *c, struct base_err *err)
  * other reads had rows, this asks the server, which costs a round trip. */
 __attribute__((noinline)) static int confirm_misses(struct cursor *c, struct base_err *err)
 {
-    if (!c->execution.has_hit || vtabi_link_can(c->link, VTABI_REPORT_TRUNCATION))
+    if (!c->execution.has_hit || vtabi_site_can(c->site, VTABI_REPORT_TRUNCATION))
         return BASE_OK;
     c->execution.is_miss_unconfirmed = false;
-    c->execution.confirmed_at = node_get_read_clock(c->link->session);
-    BASE_TRY(node_refresh_schema(c->link->session, true, err));
+    c->execution.confirmed_at = node_get_read_clock(c->site->session);
+    BASE_TRY(node_refresh_schema(c->site->session, true, err));
     return check_table_intact(c, err);
 }
 

@@ -67,7 +67,7 @@ static inline void close_part(struct cursor *c)
     if (c->single.part.cmd.keeps_pins && read && node_read_is_pinned(read))
         c->single.pinned = read;
     else
-        vtabi_link_release_read(c->link, read);
+        vtabi_site_release_read(c->site, read);
 }
 
 int vtabi_single_fetch(struct cursor *c, struct base_err *err)
@@ -105,6 +105,6 @@ void vtabi_single_stop(struct cursor *c)
 
 void vtabi_single_unpin(struct cursor *c)
 {
-    vtabi_link_release_read(c->link, c->single.pinned);
+    vtabi_site_release_read(c->site, c->single.pinned);
     c->single.pinned = NULL;
 }

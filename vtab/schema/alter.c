@@ -56,7 +56,7 @@ static int list_database(struct vtabi_alter *a, const char *schema, const char *
             .schema = schema,
             .name = copy_text(a, row, 0),
             .is_virtual = sqlite3_column_int(row, 1),
-            .has_usual_link = strcmp(schema, "temp") != 0 &&
+            .has_usual_site = strcmp(schema, "temp") != 0 &&
                               !has_node_option((const char *)sqlite3_column_text(row, 2))};
         if (!item.name || !(**end = base_arena_alloc(&a->arena, sizeof item))) {
             rc = base_err_no_memory(a->err, NULL);
@@ -113,10 +113,10 @@ int vtabi_alter_open(struct vtabi_alter *a, const struct vtabi_table_name *name)
     if (!(a->table = vtabi_table_find(a->host, name->schema, name->name)))
         return BASE_OK;
 
-    /* Binding opens the link. The lookup needs no valid declaration. */
+    /* Binding opens the site. The lookup needs no valid declaration. */
     const int rc = vtabi_table_bind_for_plan(a->table, a->err);
     BASE_TRY(a->table->is_outdated ? BASE_OK : rc);
-    BASE_TRY(node_refresh_schema(a->table->link->session, false, a->err));
+    BASE_TRY(node_refresh_schema(a->table->site->session, false, a->err));
     BASE_TRY(vtabi_table_look_up(a->table, &a->schema, &a->found, a->err));
     return sql_indexes_read(&a->arena, a->found, &a->indexes, a->err);
 }
@@ -340,7 +340,7 @@ static int update_file(struct vtabi_alter *a, const struct schema_row *row,
 /* Returns the way to make a change that ringlet_alter cannot make. */
 static const char *get_remedy(const struct vtabi_alter *a)
 {
-    return vtabi_link_can(a->table->link, VTABI_OWN_TABLES)
+    return vtabi_site_can(a->table->site, VTABI_OWN_TABLES)
                ? "rebuild the table, or use copy and switch"
                : "use copy and switch";
 }
@@ -542,10 +542,10 @@ static int check_alterable(const struct vtabi_alter *a)
         reason = "first " MODEL_LEGACY_REMEDY;
     else if (a->found->view)
         reason = "it is a materialized view";
-    else if (!vtabi_link_can(a->table->link, VTABI_EDIT_DEFINITIONS))
+    else if (!vtabi_site_can(a->table->site, VTABI_EDIT_DEFINITIONS))
         reason = "a server that gets only CQL cannot change its stored definition; use ringlet_cql";
     else
-        return node_prepare_write(a->table->link->session, a->err);
+        return node_prepare_write(a->table->site->session, a->err);
 
     return base_err_set(a->err, BASE_E_INVALID, "cannot alter table %s: %s", a->table->name,
                         reason);
@@ -555,7 +555,7 @@ static int check_alterable(const struct vtabi_alter *a)
 static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
     BASE_TRY(vtabi_exec(a->host->db, a->err, NOTIFY, name->schema, name->schema));
-    BASE_TRY(node_refresh_schema(a->table->link->session, true, a->err));
+    BASE_TRY(node_refresh_schema(a->table->site->session, true, a->err));
     BASE_TRY(reopen(a, name));
 
     a->change.table = a->found;
@@ -568,7 +568,7 @@ static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *na
 
     BASE_TRY(vtabi_shadow_drop(a->table, a->err));
     BASE_TRY(vtabi_txn_lock_files(a->host, a->err));
-    return node_alter_table(a->table->link->session, &a->change, a->err);
+    return node_alter_table(a->table->site->session, &a->change, a->err);
 }
 
 /* Implements step 3. Another client may already have altered the table again, so this step must not
@@ -609,7 +609,7 @@ static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *nam
 
     if (rc == BASE_OK && a->change.create_index)
         rc =
-            node_await_indexes(a->table->link->session, a->found->keyspace, a->found->name, a->err);
+            node_await_indexes(a->table->site->session, a->found->keyspace, a->found->name, a->err);
     return rc;
 }
 
@@ -726,7 +726,7 @@ static int correct_row(struct vtabi_alter *a, const struct vtabi_table_name *nam
     BASE_TRY(sql_definition_parse_columns(
         &a->arena, is_same ? row.own.arguments : base_buf_view(&merged), &stored, a->err));
     const struct base_slice text =
-        vtabi_correct_definition(&a->arena, a->table->link->node, a->schema, a->found, stored);
+        vtabi_correct_definition(&a->arena, a->table->site->node, a->schema, a->found, stored);
     if (base_slice_equal(text, row.own.arguments))
         return BASE_OK;
 
@@ -753,7 +753,7 @@ void vtabi_correct_schema(struct vtabi_host *host)
     base_arena_init(&a.arena);
     (void)!vtabi_alter_list_tables(&a, "main", NULL, &name);
     for (; name; name = name->next)
-        if (name->has_usual_link)
+        if (name->has_usual_site)
             (void)!correct_row(&a, name);
     vtabi_alter_fini(&a);
 }

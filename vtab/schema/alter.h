@@ -10,7 +10,7 @@
 struct vtabi_table_name {
     const char *schema, *name;
     bool is_virtual;
-    bool has_usual_link; /* all such Ringlet tables of its database have the same link */
+    bool has_usual_site; /* all such Ringlet tables of its database have the same site */
     struct vtabi_table_name *next;
 };
 

@@ -174,18 +174,18 @@ static int explain_absence(void *ctx, const struct node_verdict *v, struct base_
 
 static int fail_table_not_found(const struct vtabi_table *table, struct base_err *err)
 {
-    if (table->is_owned && vtabi_link_can(table->link, VTABI_OWN_TABLES))
+    if (table->is_owned && vtabi_site_can(table->site, VTABI_OWN_TABLES))
         return vtabi_owned_fail_not_found(table, err);
 
     struct base_slice name = table->cql_name;
-    if (node_list_verdicts(table->link->session, table->keyspace, explain_absence, &name, err) ==
+    if (node_list_verdicts(table->site->session, table->keyspace, explain_absence, &name, err) ==
         BASE_E_NOTFOUND)
         return BASE_E_NOTFOUND;
 
     const int rc = base_err_set(err, BASE_E_NOTFOUND, "table %.*s.%.*s does not exist in %s",
                                 BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->cql_name),
-                                table->link->dir);
-    return table->node_spec.len ? rc : vtabi_suggest_connect(table->link, rc, err);
+                                table->site->dir);
+    return table->node_spec.len ? rc : vtabi_suggest_connect(table->site, rc, err);
 }
 
 /* Returns the CQL table in `schema`, or NULL. */
@@ -193,19 +193,19 @@ static const struct model_table *find_in_schema(const struct vtabi_table *table,
                                                 const struct model_schema *schema)
 {
     if (table->is_owned)
-        return vtabi_owned_find(table, table->link, schema);
+        return vtabi_owned_find(table, table->site, schema);
     return model_schema_table(schema, table->keyspace, table->cql_name);
 }
 
 int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **schema,
                         const struct model_table **found, struct base_err *err)
 {
-    *schema = node_schema(table->link->node);
+    *schema = node_schema(table->site->node);
     *found = find_in_schema(table, *schema);
     if (!*found) {
-        BASE_TRY(node_refresh_schema(table->link->session, true, err));
+        BASE_TRY(node_refresh_schema(table->site->session, true, err));
         model_schema_release(*schema);
-        *schema = node_schema(table->link->node);
+        *schema = node_schema(table->site->node);
         *found = find_in_schema(table, *schema);
     }
 
@@ -214,35 +214,35 @@ int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **s
     return BASE_OK;
 }
 
-/* Finds the table's link again and checks access to it, because ringlet_open or ringlet_connect may
- * have changed the default link. A table that used its database's own data directory was declared
+/* Finds the table's site again and checks access to it, because ringlet_open or ringlet_connect may
+ * have changed the default site. A table that used its database's own data directory was declared
  * SQLITE_VTAB_INNOCUOUS, so the views and triggers of that file may use it even when PRAGMA
- * trusted_schema is off. In that mode the table must not switch to another link, or they would
+ * trusted_schema is off. In that mode the table must not switch to another site, or they would
  * reach data that do not belong to the file. */
-static int resolve_link(struct vtabi_table *table, struct base_err *err)
+static int resolve_site(struct vtabi_table *table, struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
     int trusted = 0;
 
-    BASE_TRY(vtabi_host_resolve_table_link(table, &link, err));
-    BASE_TRY(vtabi_check_access(table, link, err));
+    BASE_TRY(vtabi_host_resolve_table_site(table, &site, err));
+    BASE_TRY(vtabi_check_access(table, site, err));
 
     sqlite3_db_config(table->host->db, SQLITE_DBCONFIG_TRUSTED_SCHEMA, -1, &trusted);
-    if (!trusted && table->innocuous_link && table->innocuous_link != link)
+    if (!trusted && table->innocuous_site && table->innocuous_site != site)
         return base_err_set(err, BASE_E_STALE,
                             "table %s was connected to %s and cannot move to %s while PRAGMA "
                             "trusted_schema is off: open the database again",
-                            table->name, table->innocuous_link->dir, link->dir);
+                            table->name, table->innocuous_site->dir, site->dir);
 
     /* Drop the binding. bind_table() checks only its epoch, and another store may have a different
      * schema at the same epoch. */
-    if (link != table->link) {
+    if (site != table->site) {
         vtabi_binding_release(table->binding);
         table->binding = NULL;
     }
 
-    table->link = link;
-    table->may_use_link = true;
+    table->site = site;
+    table->may_use_site = true;
     return BASE_OK;
 }
 
@@ -255,27 +255,27 @@ struct vtabi_table *vtabi_table_find(struct vtabi_host *host, const char *schema
     return table;
 }
 
-/* Opens the link, waiting at most once per statement for a cluster that is unreachable. SQLite
+/* Opens the site, waiting at most once per statement for a cluster that is unreachable. SQLite
  * calls xBestIndex, often several times, and then xBegin or xFilter. The first of these calls saves
- * its error in the link, and the others repeat it. The saved error is discarded by the call that
+ * its error in the site, and the others repeat it. The saved error is discarded by the call that
  * reports it to the user, or after OPEN_ERROR_LIFETIME_US. */
-static int open_link_once(struct vtabi_link *link, bool is_planning, struct base_err *err)
+static int open_site_once(struct vtabi_site *site, bool is_planning, struct base_err *err)
 {
-    if (BASE_LIKELY(link->node || !link->location))
-        return vtabi_link_open(link, NULL, 0, false, err);
-    const int64_t age_us = node_wall_us() - link->open_failed_us;
+    if (BASE_LIKELY(site->node || !site->location))
+        return vtabi_site_open(site, NULL, 0, false, err);
+    const int64_t age_us = node_wall_us() - site->open_failed_us;
     if (age_us < 0 || age_us > OPEN_ERROR_LIFETIME_US) {
-        base_err_clear(&link->open_error);
-        const int rc = vtabi_link_open(link, NULL, 0, false, &link->open_error);
+        base_err_clear(&site->open_error);
+        const int rc = vtabi_site_open(site, NULL, 0, false, &site->open_error);
         if (rc == BASE_OK)
             return rc;
-        link->open_error.code = rc;
-        link->open_failed_us = node_wall_us();
+        site->open_error.code = rc;
+        site->open_failed_us = node_wall_us();
     }
-    const int rc = base_err_code(&link->open_error);
+    const int rc = base_err_code(&site->open_error);
     if (!is_planning || rc == BASE_E_INTERRUPTED)
-        link->open_failed_us = 0;
-    return base_err_set(err, rc, "%s", base_err_message(&link->open_error, rc));
+        site->open_failed_us = 0;
+    return base_err_set(err, rc, "%s", base_err_message(&site->open_error, rc));
 }
 
 /* Returns the error for a table whose lookup has failed with `rc`. An open transaction may still
@@ -283,28 +283,28 @@ static int open_link_once(struct vtabi_link *link, bool is_planning, struct base
 static int explain_missing(const struct vtabi_table *table, int rc, struct base_err *err)
 {
     if (rc == BASE_E_NOTFOUND && table->binding && table->is_owned &&
-        node_session_has_snapshot(table->link->session))
+        node_session_has_snapshot(table->site->session))
         return base_err_set(err, BASE_E_CONFLICT,
                             "%s was dropped during this transaction: ROLLBACK, and run the "
                             "transaction again",
                             table->name);
 
     if (rc != BASE_E_NOTFOUND || table->binding || table->is_owned ||
-        !vtabi_link_can(table->link, VTABI_OWN_TABLES))
+        !vtabi_site_can(table->site, VTABI_OWN_TABLES))
         return rc;
     return base_err_set(err, rc, "%s; " VTABI_COPY_ADVICE, base_err_message(err, rc));
 }
 
-/* Opens the table's link and replaces its binding if the schema epoch has changed. `is_planning` is
+/* Opens the table's site and replaces its binding if the schema epoch has changed. `is_planning` is
  * set for a call from xBestIndex. */
 static int bind_table(struct vtabi_table *table, bool is_planning, struct base_err *err)
 {
-    if (BASE_UNLIKELY(!table->may_use_link || !table->link->node))
-        BASE_TRY(resolve_link(table, err));
-    BASE_TRY(open_link_once(table->link, is_planning, err));
+    if (BASE_UNLIKELY(!table->may_use_site || !table->site->node))
+        BASE_TRY(resolve_site(table, err));
+    BASE_TRY(open_site_once(table->site, is_planning, err));
 
     struct vtabi_binding *old = table->binding;
-    if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->link->node)))
+    if (BASE_LIKELY(old && old->schema->epoch == node_schema_epoch(table->site->node)))
         return BASE_OK;
 
     struct model_schema *schema;
@@ -339,14 +339,14 @@ int vtabi_table_bind(struct vtabi_table *table, struct base_err *err)
     int rc = bind_table(table, false, err);
     /* In a cluster only a write does this, because a schema change may have to wait for nodes. */
     if (BASE_UNLIKELY(table->definition_to_store.len) && rc == BASE_OK && !table->is_direct_only &&
-        vtabi_link_can(table->link, VTABI_ALTER_LOCALLY)) {
+        vtabi_site_can(table->site, VTABI_ALTER_LOCALLY)) {
         if (vtabi_store_definition(table))
-            vtabi_store_definitions(table->link, table->schema);
+            vtabi_store_definitions(table->site, table->schema);
         rc = bind_table(table, false, err);
     }
     if (BASE_UNLIKELY(rc != BASE_OK))
         vtabi_host_expire_plans(table->host);
-    else if (BASE_UNLIKELY(table->link->owned_changes != NULL))
+    else if (BASE_UNLIKELY(table->site->owned_changes != NULL))
         return vtabi_owned_check_alias(table, err);
     return rc;
 }

@@ -106,7 +106,7 @@ int vtabi_check_definition(const struct vtabi_table *table, const struct sql_def
     if (stored.column_count)
         ignored = NODE_IGNORE_COLUMN_NAMES | NODE_IGNORE_OMITTED_CHECKS |
                   (base_slice_equal(stored.with, definition->with) ? NODE_IGNORE_OPTIONS : 0);
-    BASE_TRY(node_compare_table(table->link->session, schema, found, &cql, ignored, err));
+    BASE_TRY(node_compare_table(table->site->session, schema, found, &cql, ignored, err));
     return stored.column_count ? sql_definition_compare(&wanted, &stored, found, err) : BASE_OK;
 }
 
@@ -250,17 +250,17 @@ bool vtabi_store_definition(struct vtabi_table *table)
     struct base_err err = {0};
 
     /* A schema change could disturb the transaction or a running scan. */
-    if (table->link->joined_count || table->link->cursor_count)
+    if (table->site->joined_count || table->site->cursor_count)
         return false;
 
     table->definition_to_store.len = 0;
     if (vtabi_table_bind_for_plan(table, &err) != BASE_OK ||
         table->binding->has_unusable_constraints ||
         model_table_get_sql_definition(table->binding->table).len ||
-        vtabi_check_writable(table->link, NULL) != BASE_OK)
+        vtabi_check_writable(table->site, NULL) != BASE_OK)
         return false;
 
-    const int rc = node_store_definition(table->link->session, table->binding->table, text, &err);
+    const int rc = node_store_definition(table->site->session, table->binding->table, text, &err);
     if (rc != BASE_OK)
         sqlite3_log(SQLITE_WARNING,
                     "ringlet: the constraints and declared types of %s apply only to this "
@@ -269,15 +269,15 @@ bool vtabi_store_definition(struct vtabi_table *table)
     return rc == BASE_OK;
 }
 
-void vtabi_store_definitions(const struct vtabi_link *link, const char *schema)
+void vtabi_store_definitions(const struct vtabi_site *site, const char *schema)
 {
     /* This statement makes SQLite connect the tables that the application does not use. */
-    (void)!vtabi_exec(link->host->db, NULL,
+    (void)!vtabi_exec(site->host->db, NULL,
                       "SELECT count(*) FROM \"%w\".sqlite_schema s, pragma_table_info(s.name, %Q) "
                       "WHERE s.rootpage = 0 AND instr(lower(s.sql), 'ringlet(')",
                       schema, schema);
-    for (struct vtabi_table *table = link->host->tables; table; table = table->next)
-        if (table->definition_to_store.len && table->link == link && table->may_use_link)
+    for (struct vtabi_table *table = site->host->tables; table; table = table->next)
+        if (table->definition_to_store.len && table->site == site && table->may_use_site)
             vtabi_store_definition(table);
 }
 
@@ -309,7 +309,7 @@ static int create_vector_index(const struct vtabi_table *table, const struct mod
 
     char *cql = vtabi_format_vector_index(found, declared);
     BASE_AUTO_BUF(result, VTABI_BUF_MAX);
-    const int rc = cql ? node_cql(table->link->session, base_slice_str(cql), &result, err)
+    const int rc = cql ? node_cql(table->site->session, base_slice_str(cql), &result, err)
                        : base_err_no_memory(err, NULL);
     sqlite3_free(cql);
     return rc;
@@ -553,7 +553,7 @@ int vtabi_declare_table(struct vtabi_table *table, struct base_err *err)
     base_buf_addf(&sql, " BLOB HIDDEN, ");
 
     /* A table without a key of one column gets a primary key that is text, because hosts such as
-     * Datasette put it in their links and cannot convert it back to a blob. */
+     * Datasette put it in their sites and cannot convert it back to a blob. */
     table->hex_key_column = table->sql_key_column < 0 ? next++ : -1;
     if (table->hex_key_column >= 0) {
         put_unique_name(table, "ringlet_key_hex", &sql);
@@ -815,7 +815,7 @@ static const struct model_column **sort_columns(struct vtabi_table *table,
         return NULL;
     for (size_t i = 0; i < found->column_count; i++)
         sorted[i] = &found->columns[found->columns_by_id[i]];
-    if (!vtabi_link_can(table->link, VTABI_EDIT_DEFINITIONS) &&
+    if (!vtabi_site_can(table->site, VTABI_EDIT_DEFINITIONS) &&
         !model_table_get_sql_definition(found).len)
         qsort(sorted, found->column_count, sizeof *sorted, compare_as_described);
     return sorted;

@@ -9,9 +9,9 @@
 #include "vtab/connection/txn.h"
 #include "vtab/schema/mirror.h"
 
-static bool was_copied(const struct vtabi_link *link, struct base_uuid id)
+static bool was_copied(const struct vtabi_site *site, struct base_uuid id)
 {
-    const struct base_buf *ids = &link->copied_ids;
+    const struct base_buf *ids = &site->copied_ids;
     for (size_t at = 0; at < ids->len; at += sizeof id)
         if (memcmp(ids->data + at, &id, sizeof id) == 0)
             return true;
@@ -35,8 +35,8 @@ void vtabi_drops_note_read(const struct vtabi_table *table)
 {
     const struct base_uuid id = table->binding->table->id;
     if (sqlite3_txn_state(table->host->db, NULL) == SQLITE_TXN_WRITE &&
-        !was_copied(table->link, id) && is_being_copied(table))
-        base_buf_add(&table->link->copied_ids, &id, sizeof id);
+        !was_copied(table->site, id) && is_being_copied(table))
+        base_buf_add(&table->site->copied_ids, &id, sizeof id);
 }
 
 static void remove_entry(struct vtabi_drop **at)
@@ -52,23 +52,23 @@ static void remove_entry(struct vtabi_drop **at)
 static int add_entry(const struct vtabi_table *table, const struct model_table *found,
                      struct base_err *err)
 {
-    struct vtabi_link *link = table->link;
-    BASE_TRY(vtabi_txn_enlist(link, err)); /* a dropped table gets no xSync */
+    struct vtabi_site *site = table->site;
+    BASE_TRY(vtabi_txn_enlist(site, err)); /* a dropped table gets no xSync */
     struct vtabi_drop *drop = sqlite3_malloc64(sizeof *drop);
     if (!drop)
         return base_err_no_memory(err, NULL);
 
-    *drop = (struct vtabi_drop){.earlier = link->drops,
+    *drop = (struct vtabi_drop){.earlier = site->drops,
                                 .table_id = found->id,
                                 .truncated_us = found->truncated_us,
                                 .schema = sqlite3_mprintf("%s", table->schema),
                                 .sql_name = sqlite3_mprintf("%s", table->name),
                                 .cql_name = vtabi_strdup(found->name)};
-    link->drops = drop;
+    site->drops = drop;
     if (drop->schema && drop->sql_name && drop->cql_name)
         return BASE_OK;
 
-    remove_entry(&link->drops);
+    remove_entry(&site->drops);
     return base_err_no_memory(err, NULL);
 }
 
@@ -77,9 +77,9 @@ int vtabi_drops_add(struct vtabi_table *table, struct base_err *err)
     struct model_schema *schema;
     const struct model_table *found;
     BASE_ASSERT(table->is_mirrored);
-    BASE_TRY(vtabi_link_open(table->link, NULL, 0, false, err));
-    if (!vtabi_link_can(table->link, VTABI_DROP_ATOMICALLY))
-        BASE_TRY(node_refresh_schema(table->link->session, true, err));
+    BASE_TRY(vtabi_site_open(table->site, NULL, 0, false, err));
+    if (!vtabi_site_can(table->site, VTABI_DROP_ATOMICALLY))
+        BASE_TRY(node_refresh_schema(table->site->session, true, err));
 
     int rc = vtabi_table_look_up(table, &schema, &found, err);
     if (rc == BASE_OK)
@@ -90,7 +90,7 @@ int vtabi_drops_add(struct vtabi_table *table, struct base_err *err)
 
 int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *err)
 {
-    for (const struct vtabi_drop *drop = table->link->drops; drop; drop = drop->earlier)
+    for (const struct vtabi_drop *drop = table->site->drops; drop; drop = drop->earlier)
         if (sqlite3_stricmp(drop->sql_name, table->name) == 0)
             return base_err_set(err, BASE_E_INVALID,
                                 "cannot create table %s: the name of a dropped table is free only "
@@ -99,12 +99,12 @@ int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *e
     return BASE_OK;
 }
 
-int vtabi_drops_update(struct vtabi_link *link, struct base_err *err)
+int vtabi_drops_update(struct vtabi_site *site, struct base_err *err)
 {
-    for (struct vtabi_drop **at = &link->drops; *at;) {
+    for (struct vtabi_drop **at = &site->drops; *at;) {
         sqlite3_stmt *row;
         BASE_TRY(
-            vtabi_prepare(link->host->db, &row, err,
+            vtabi_prepare(site->host->db, &row, err,
                           "SELECT sql FROM \"%w\".sqlite_schema WHERE type = 'table' AND name = %Q",
                           (*at)->schema, (*at)->sql_name));
         if (sqlite3_step(row) == SQLITE_ROW &&
@@ -112,20 +112,20 @@ int vtabi_drops_update(struct vtabi_link *link, struct base_err *err)
             remove_entry(at);
         else
             at = &(*at)->earlier;
-        BASE_TRY(vtabi_finalize(link->host->db, row, BASE_OK, err));
+        BASE_TRY(vtabi_finalize(site->host->db, row, BASE_OK, err));
     }
     return BASE_OK;
 }
 
 /* CQL drops a table by its name, which another client may have given to a new table. Over
  * cassandra:// that table has the same local ID, but another `truncated_us`. */
-static int check_not_replaced(const struct vtabi_link *link, const struct vtabi_drop *drop,
+static int check_not_replaced(const struct vtabi_site *site, const struct vtabi_drop *drop,
                               struct base_err *err)
 {
-    BASE_TRY(node_refresh_schema(link->session, true, err));
-    struct model_schema *schema = node_schema(link->node);
+    BASE_TRY(node_refresh_schema(site->session, true, err));
+    struct model_schema *schema = node_schema(site->node);
     const struct model_table *found = model_schema_table(
-        schema, base_slice_str(link->host->keyspace), base_slice_str(drop->cql_name));
+        schema, base_slice_str(site->host->keyspace), base_slice_str(drop->cql_name));
     const bool is_replaced = found && found->truncated_us != drop->truncated_us;
     model_schema_release(schema);
 
@@ -137,58 +137,58 @@ static int check_not_replaced(const struct vtabi_link *link, const struct vtabi_
     return BASE_OK;
 }
 
-int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err)
+int vtabi_drops_prepare_commit(struct vtabi_site *site, struct base_err *err)
 {
-    BASE_TRY(vtabi_drops_update(link, err));
+    BASE_TRY(vtabi_drops_update(site, err));
 
-    for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier) {
-        const bool is_copied = was_copied(link, drop->table_id);
-        if (is_copied || link->host->has_failed_rebuild)
+    for (const struct vtabi_drop *drop = site->drops; drop; drop = drop->earlier) {
+        const bool is_copied = was_copied(site, drop->table_id);
+        if (is_copied || site->host->has_failed_rebuild)
             return base_err_set(err, BASE_E_INVALID,
                                 "cannot drop table %s after %s: " VTABI_NO_REBUILD
                                 ", or delete its rows with ringlet_cql('DROP TABLE ...')",
                                 drop->sql_name,
                                 is_copied ? "copying it" : "a failed CREATE or copy");
-        if (!vtabi_link_can(link, VTABI_DROP_ATOMICALLY))
-            BASE_TRY(check_not_replaced(link, drop, err));
+        if (!vtabi_site_can(site, VTABI_DROP_ATOMICALLY))
+            BASE_TRY(check_not_replaced(site, drop, err));
     }
     return BASE_OK;
 }
 
-static int drop_with_cql(const struct vtabi_link *link, const char *name, struct base_err *err)
+static int drop_with_cql(const struct vtabi_site *site, const char *name, struct base_err *err)
 {
     BASE_AUTO_BUF(result, VTABI_BUF_MAX);
     char cql[512];
-    sqlite3_snprintf(sizeof cql, cql, "DROP TABLE IF EXISTS \"%w\".\"%w\"", link->host->keyspace,
+    sqlite3_snprintf(sizeof cql, cql, "DROP TABLE IF EXISTS \"%w\".\"%w\"", site->host->keyspace,
                      name);
 
-    return node_cql(link->session, base_slice_str(cql), &result, err);
+    return node_cql(site->session, base_slice_str(cql), &result, err);
 }
 
-int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err)
+int vtabi_drops_commit(struct vtabi_site *site, struct base_err *err)
 {
-    if (!vtabi_link_can(link, VTABI_DROP_ATOMICALLY)) {
-        for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier) {
-            BASE_TRY(drop_with_cql(link, drop->cql_name, err));
-            link->has_stored = true;
+    if (!vtabi_site_can(site, VTABI_DROP_ATOMICALLY)) {
+        for (const struct vtabi_drop *drop = site->drops; drop; drop = drop->earlier) {
+            BASE_TRY(drop_with_cql(site, drop->cql_name, err));
+            site->has_stored = true;
         }
         return BASE_OK;
     }
 
     BASE_AUTO_BUF(ids, VTABI_BUF_MAX);
-    for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier)
+    for (const struct vtabi_drop *drop = site->drops; drop; drop = drop->earlier)
         base_buf_add(&ids, &drop->table_id, sizeof drop->table_id);
 
     int rc = base_err_explain(err, base_buf_end(&ids), "DROP TABLE");
     if (rc == BASE_OK)
-        rc = node_drop_tables(link->session, (const struct base_uuid *)ids.data,
+        rc = node_drop_tables(site->session, (const struct base_uuid *)ids.data,
                               ids.len / sizeof(struct base_uuid), err);
-    link->has_stored |= rc == BASE_OK;
+    site->has_stored |= rc == BASE_OK;
     return rc;
 }
 
-void vtabi_drops_clear(struct vtabi_link *link)
+void vtabi_drops_clear(struct vtabi_site *site)
 {
-    while (link->drops)
-        remove_entry(&link->drops);
+    while (site->drops)
+        remove_entry(&site->drops);
 }

@@ -17,16 +17,16 @@ BASE_MUST int vtabi_drops_add(struct vtabi_table *table, struct base_err *err);
  * dropped. xCreate calls it before vtabi_drops_update(), which would take the new definition for
  * the old. */
 BASE_MUST int vtabi_drops_check_create(const struct vtabi_table *table, struct base_err *err);
-/* Removes the entries that have been rolled back from link->drops. It runs SQL. */
-BASE_MUST int vtabi_drops_update(struct vtabi_link *link, struct base_err *err);
-/* Updates link->drops, and returns INVALID if one of them may belong to a rebuild. */
-BASE_MUST int vtabi_drops_prepare_commit(struct vtabi_link *link, struct base_err *err);
+/* Removes the entries that have been rolled back from site->drops. It runs SQL. */
+BASE_MUST int vtabi_drops_update(struct vtabi_site *site, struct base_err *err);
+/* Updates site->drops, and returns INVALID if one of them may belong to a rebuild. */
+BASE_MUST int vtabi_drops_prepare_commit(struct vtabi_site *site, struct base_err *err);
 /* Deletes the tables that have passed that check, atomically except over cassandra://. */
-BASE_MUST int vtabi_drops_commit(struct vtabi_link *link, struct base_err *err);
-/* Empties link->drops. It runs no SQL. */
-void vtabi_drops_clear(struct vtabi_link *link);
+BASE_MUST int vtabi_drops_commit(struct vtabi_site *site, struct base_err *err);
+/* Empties site->drops. It runs no SQL. */
+void vtabi_drops_clear(struct vtabi_site *site);
 
-/* An entry of link->drops. It owns its strings. */
+/* An entry of site->drops. It owns its strings. */
 struct vtabi_drop {
     struct vtabi_drop *earlier;
     struct base_uuid table_id;

@@ -72,7 +72,7 @@ int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
     BASE_TRY(vtabi_alter_list_tables(a, schema, NULL, &name));
 
     for (; (*out = name) != NULL; name = name->next) {
-        if (!may_exist && name->schema == searched && name->has_usual_link)
+        if (!may_exist && name->schema == searched && name->has_usual_site)
             continue;
 
         /* A table that does not exist or may not be used has no index, but one that cannot be
@@ -84,7 +84,7 @@ int vtabi_alter_find_index(struct vtabi_alter *a, const char *schema,
             rc != BASE_E_STALE)
             BASE_TRY(rc);
 
-        if (rc == BASE_OK && a->table && name->has_usual_link && name->schema != searched) {
+        if (rc == BASE_OK && a->table && name->has_usual_site && name->schema != searched) {
             const struct model_table *holder = find_possible_holder(a);
             searched = name->schema;
             if ((may_exist = holder != NULL))

@@ -76,7 +76,7 @@ static const struct model_table *find_table(const struct model_schema *schema,
 /* Returns the CQL name of the table that SQL calls `sql_name`, or the one that it would get. */
 static struct node_cql_name get_cql_name(const struct vtabi_host *host, const char *sql_name)
 {
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
     const struct node_cql_name name =
         table ? copy_cql_name(table) : node_make_shared_name(sql_name);
@@ -86,7 +86,7 @@ static struct node_cql_name get_cql_name(const struct vtabi_host *host, const ch
 
 bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
 {
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     const bool exists = find_table(schema, base_slice_str(host->keyspace), sql_name) != NULL;
     model_schema_release(schema);
     return exists;
@@ -94,7 +94,7 @@ bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
 
 void vtabi_mirror_list_names(const struct vtabi_host *host, struct base_buf *out)
 {
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     const struct model_keyspace *all =
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
     struct node_verdict unused;
@@ -114,7 +114,7 @@ int vtabi_mirror_resolve(struct vtabi_table *table, struct sql_definition *defin
     if (!table->is_mirrored)
         return BASE_OK;
 
-    BASE_TRY(node_refresh_schema(host->default_link->session, false, err));
+    BASE_TRY(node_refresh_schema(host->default_site->session, false, err));
     const struct node_cql_name name = get_cql_name(host, table->name);
     if (definition->node_spec.len ||
         (definition->names_table &&
@@ -181,7 +181,7 @@ int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_n
                                 struct base_slice arguments, struct base_buf *definitions)
 {
     BASE_TRY(base_buf_reserve(definitions, sizeof(struct base_uuid) + arguments.len + 2));
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
     if (table && !find_definition(table, base_buf_view(definitions)).len) {
         base_buf_add(definitions, &table->id, sizeof table->id);
@@ -233,7 +233,7 @@ static char *get_arguments(const struct vtabi_host *host, const struct model_sch
     if (!(model_table_get_sql_definition(table).len
               ? sql_definition_parse_stored(&arena, table, &old, NULL)
               : sql_definition_parse_columns(&arena, text, &old, NULL)))
-        text = vtabi_correct_definition(&arena, host->default_link->node, schema, table, old);
+        text = vtabi_correct_definition(&arena, host->default_site->node, schema, table, old);
     return sqlite3_mprintf("%.*s%s%.*s", BASE_SLICE_ARG(text), options.len ? ", " : "",
                            BASE_SLICE_ARG(options));
 }
@@ -241,7 +241,7 @@ static char *get_arguments(const struct vtabi_host *host, const struct model_sch
 char *vtabi_mirror_get_arguments(const struct vtabi_host *host, const char *sql_name,
                                  struct base_slice definitions)
 {
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     char *text = get_arguments(
         host, schema, find_table(schema, base_slice_str(host->keyspace), sql_name), definitions);
     model_schema_release(schema);
@@ -335,7 +335,7 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
                       struct base_err *err)
 {
     sqlite3_stmt *insert;
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     const struct model_keyspace *keyspace =
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
     int rc = vtabi_prepare(db, &insert, err,
@@ -349,7 +349,7 @@ int vtabi_mirror_fill(sqlite3 *db, const struct vtabi_host *host, struct base_sl
 
     /* These views only improve an error, so the mirror is usable without them. */
     if (rc == BASE_OK && keyspace)
-        (void)!node_list_verdicts(host->default_link->session, keyspace->name, insert_unserved, db,
+        (void)!node_list_verdicts(host->default_site->session, keyspace->name, insert_unserved, db,
                                   &(struct base_err){0});
     model_schema_release(schema);
     sqlite3_finalize(insert);
@@ -383,13 +383,13 @@ static uint64_t mix_option(uint64_t hash, const struct model_table *table,
 
 uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
 {
-    struct model_schema *schema = node_schema(host->default_link->node);
+    struct model_schema *schema = node_schema(host->default_site->node);
     const struct model_keyspace *keyspace =
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
 
     /* A keyspace of Cassandra that seems empty may have tables that SQL cannot serve. */
     uint64_t hash =
-        keyspace && !keyspace->table_count && node_is_cql_only(host->default_link->node);
+        keyspace && !keyspace->table_count && node_is_cql_only(host->default_site->node);
     for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
         const struct model_table *table = keyspace->tables[t];
         const struct base_slice name = get_sql_name(table);

@@ -29,7 +29,7 @@
 
 #define KEYSPACE BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)
 
-/* What the transaction has done to the owned tables of one database in one link. An entry also
+/* What the transaction has done to the owned tables of one database in one site. An entry also
  * exists while the store is known to lag behind the committed registry. */
 struct vtabi_owned_changes {
     struct vtabi_owned_changes *next;
@@ -42,20 +42,20 @@ struct vtabi_owned_changes {
     bool is_in_doubt; /* a COMMIT has failed after xSync since a table in `created` was created */
 };
 
-/* Returns the string that identifies the database that owns tables in the link's store, or NULL
+/* Returns the string that identifies the database that owns tables in the site's store, or NULL
  * if memory is exhausted. A database cannot choose it: it follows from where the file is. The path
  * is relative, so that the file and the store can be moved or copied together. */
-static const char *identify_database(const struct vtabi_link *link, const char *schema,
+static const char *identify_database(const struct vtabi_site *site, const char *schema,
                                      struct base_arena *arena)
 {
-    const char *file = vtabi_get_path(link->host->db, schema);
+    const char *file = vtabi_get_path(site->host->db, schema);
     if (file)
-        return vtabi_is_own_directory(link, schema)
+        return vtabi_is_own_directory(site, schema)
                    ? "."
-                   : vtabi_make_relative_path(node_dir(link->node), file, arena);
+                   : vtabi_make_relative_path(node_dir(site->node), file, arena);
     /* A forked child has its own copy of a database without a file, and so counts as another
      * one. */
-    const unsigned long long id = link->host->random_id + (uint64_t)getpid();
+    const unsigned long long id = site->host->random_id + (uint64_t)getpid();
     char *text = sqlite3_mprintf("%s:%llx", schema, id);
     const char *owning_db = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
@@ -63,7 +63,7 @@ static const char *identify_database(const struct vtabi_link *link, const char *
 }
 
 const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
-                                           const struct vtabi_link *link,
+                                           const struct vtabi_site *site,
                                            const struct model_schema *schema)
 {
     const struct model_table *found = node_find_by_original_id(schema, table->id);
@@ -71,12 +71,12 @@ const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
         return found;
     const struct node_cql_name name = node_make_preferred_name(table->name, table->id);
     found = model_schema_table(schema, KEYSPACE, base_slice_str(name.text));
-    if (!found || !vtabi_link_can(link, VTABI_OWN_TABLES) || node_is_restored_table(found))
+    if (!found || !vtabi_site_can(site, VTABI_OWN_TABLES) || node_is_restored_table(found))
         return found;
     /* A table that this database owns belongs to a later definition, which the connection's
      * snapshot or an older copy of the file does not have. */
     BASE_AUTO_ARENA(arena);
-    const char *owning_db = identify_database(link, table->schema, &arena);
+    const char *owning_db = identify_database(site, table->schema, &arena);
     const bool is_copy = owning_db && !node_is_owned_by(found, owning_db);
     return is_copy ? found : NULL;
 }
@@ -89,14 +89,14 @@ int vtabi_owned_fail_not_found(const struct vtabi_table *table, struct base_err 
                         "again; if another connection has replaced the table, retry in a new "
                         "transaction; otherwise restore the table, or open the data directory "
                         "that belongs to this database file; " VTABI_COPY_ADVICE,
-                        table->name, table->link->dir);
+                        table->name, table->site->dir);
 }
 
-static void log_failure(const struct vtabi_link *link, int rc, const struct base_err *err)
+static void log_failure(const struct vtabi_site *site, int rc, const struct base_err *err)
 {
     if (rc != BASE_OK)
         sqlite3_log(SQLITE_WARNING, "ringlet: cannot drop or rename a table in %s yet: %s",
-                    link->dir, base_err_message(err, rc));
+                    site->dir, base_err_message(err, rc));
 }
 
 /* The changes of a transaction. */
@@ -108,29 +108,29 @@ static void free_changes(struct vtabi_owned_changes *changes)
     sqlite3_free(changes);
 }
 
-void vtabi_owned_free(struct vtabi_link *link)
+void vtabi_owned_free(struct vtabi_site *site)
 {
-    while (link->owned_changes) {
-        struct vtabi_owned_changes *changes = link->owned_changes;
-        link->owned_changes = changes->next;
+    while (site->owned_changes) {
+        struct vtabi_owned_changes *changes = site->owned_changes;
+        site->owned_changes = changes->next;
         free_changes(changes);
     }
 }
 
-/* Returns the link's entry for the database, or the NULL pointer at the end of the list. */
-static struct vtabi_owned_changes **find_changes(struct vtabi_link *link, const char *schema)
+/* Returns the site's entry for the database, or the NULL pointer at the end of the list. */
+static struct vtabi_owned_changes **find_changes(struct vtabi_site *site, const char *schema)
 {
-    struct vtabi_owned_changes **at = &link->owned_changes;
+    struct vtabi_owned_changes **at = &site->owned_changes;
     while (*at && sqlite3_stricmp((*at)->schema, schema) != 0)
         at = &(*at)->next;
     return at;
 }
 
-/* Returns the link's entry for the database, adding it if necessary, or NULL if memory is
+/* Returns the site's entry for the database, adding it if necessary, or NULL if memory is
  * exhausted. */
-static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const char *schema)
+static struct vtabi_owned_changes *get_changes(struct vtabi_site *site, const char *schema)
 {
-    struct vtabi_owned_changes **at = find_changes(link, schema);
+    struct vtabi_owned_changes **at = find_changes(site, schema);
     struct vtabi_owned_changes *changes = *at ? *at : sqlite3_malloc64(sizeof *changes);
     if (*at || !changes)
         return changes;
@@ -138,7 +138,7 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const ch
     base_arena_init(&changes->arena);
     base_buf_init(&changes->created, VTABI_BUF_MAX);
     changes->schema = base_arena_strdup(&changes->arena, base_slice_str(schema));
-    changes->owning_db = identify_database(link, schema, &changes->arena);
+    changes->owning_db = identify_database(site, schema, &changes->arena);
     if (changes->schema && changes->owning_db)
         return *at = changes;
     free_changes(changes);
@@ -146,13 +146,13 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_link *link, const ch
 }
 
 /* Reads the records of the database `schema`, as the transaction sees them. */
-static int read_records(const struct vtabi_link *link, const char *schema, const char *owning_db,
+static int read_records(const struct vtabi_site *site, const char *schema, const char *owning_db,
                         struct base_arena *arena, struct vtabi_records *out, struct base_err *err)
 {
-    struct model_schema *store = node_schema(link->node);
-    sqlite3 *reader = vtabi_peek_begin(link->host->db, schema);
+    struct model_schema *store = node_schema(site->node);
+    sqlite3 *reader = vtabi_peek_begin(site->host->db, schema);
     const int rc = vtabi_read_ownership(reader, schema, store, owning_db, arena, out, err);
-    vtabi_peek_end(link->host->db, reader);
+    vtabi_peek_end(site->host->db, reader);
     model_schema_release(store);
     return rc;
 }
@@ -212,23 +212,23 @@ static int check_table_settled(const struct vtabi_owned_changes *changes,
                : check_name_unused(text, table->name, err);
 }
 
-int vtabi_owned_check_cql(struct vtabi_link *link, struct base_slice text, struct base_err *err)
+int vtabi_owned_check_cql(struct vtabi_site *site, struct base_slice text, struct base_err *err)
 {
-    BASE_TRY(vtabi_drops_update(link, err));
-    for (const struct vtabi_drop *drop = link->drops; drop; drop = drop->earlier)
+    BASE_TRY(vtabi_drops_update(site, err));
+    for (const struct vtabi_drop *drop = site->drops; drop; drop = drop->earlier)
         BASE_TRY(check_name_unused(text, base_slice_str(drop->cql_name), err));
 
     int rc = BASE_OK;
-    for (const struct vtabi_owned_changes *c = link->owned_changes; c && rc == BASE_OK;
+    for (const struct vtabi_owned_changes *c = site->owned_changes; c && rc == BASE_OK;
          c = c->next) {
-        if (sqlite3_txn_state(link->host->db, c->schema) < 0)
+        if (sqlite3_txn_state(site->host->db, c->schema) < 0)
             continue; /* the database has been detached */
 
-        struct model_schema *store = node_schema(link->node);
+        struct model_schema *store = node_schema(site->node);
         struct base_arena arena;
         struct vtabi_records records;
         base_arena_init(&arena);
-        rc = read_records(link, c->schema, c->owning_db, &arena, &records, err);
+        rc = read_records(site, c->schema, c->owning_db, &arena, &records, err);
         for (size_t i = 0; rc == BASE_OK && i < store->table_count; i++)
             if (node_is_owned_by(store->tables_by_id[i], c->owning_db))
                 rc = check_table_settled(c, &records, store->tables_by_id[i], text, err);
@@ -242,46 +242,46 @@ int vtabi_owned_check_cql(struct vtabi_link *link, struct base_slice text, struc
 int vtabi_owned_check_alias(const struct vtabi_table *table, struct base_err *err)
 {
     const struct base_slice keyspace =
-        table->link->drops ? base_slice_str(table->host->keyspace) : KEYSPACE;
+        table->site->drops ? base_slice_str(table->host->keyspace) : KEYSPACE;
     if (table->is_owned || !base_slice_equal(table->keyspace, keyspace))
         return BASE_OK;
-    const int rc = vtabi_owned_check_cql(table->link, table->cql_name, err);
+    const int rc = vtabi_owned_check_cql(table->site, table->cql_name, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "table %s", table->name);
 }
 
 /* DDL statements. */
 
 /* Returns true only if the table is known to exist and to have no rows. */
-static bool is_empty_table(const struct vtabi_link *link, struct base_uuid id)
+static bool is_empty_table(const struct vtabi_site *site, struct base_uuid id)
 {
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     const struct model_table *table = model_schema_table_by_id(schema, id);
     bool is_empty = false;
     const bool is_known =
-        table && node_test_table_empty(link->node, table, &is_empty, NULL) == BASE_OK;
+        table && node_test_table_empty(site->node, table, &is_empty, NULL) == BASE_OK;
     model_schema_release(schema);
     return is_known && is_empty;
 }
 
 /* Removes the tables of case 3, which a crash has left, and the records of dropped tables that the
  * store no longer has. */
-static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *link,
+static int remove_leftovers(const struct vtabi_table *table, struct vtabi_site *site,
                             const struct vtabi_owned_changes *changes,
                             const struct vtabi_records *records, struct base_err *err)
 {
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < records->count; i++)
         if (!records->items[i].name && !model_schema_table_by_id(schema, records->items[i].id))
-            rc = vtabi_registry_purge(link->host->db, table->schema, records->items[i].id,
+            rc = vtabi_registry_purge(site->host->db, table->schema, records->items[i].id,
                                       table->node_spec, err);
     for (size_t i = 0; rc == BASE_OK && i < schema->table_count; i++) {
         const struct model_table *orphan = schema->tables_by_id[i];
         if (vtabi_is_orphan(orphan, records, changes->owning_db) &&
             !was_created(changes, orphan->id) &&
-            !vtabi_may_be_attached(link->host->db, table->schema, orphan) &&
-            is_empty_table(link, orphan->id))
-            rc = node_drop_owned_table(link->node, orphan->id, changes->owning_db, err);
+            !vtabi_may_be_attached(site->host->db, table->schema, orphan) &&
+            is_empty_table(site, orphan->id))
+            rc = node_drop_owned_table(site->node, orphan->id, changes->owning_db, err);
     }
     model_schema_release(schema);
     return rc;
@@ -289,32 +289,32 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_link *
 
 /* Returns true if `holder` belongs to temp and `table` to main, or the reverse. These databases may
  * share a store and have tables of the same name. */
-static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vtabi_link *link,
+static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vtabi_site *site,
                                 const struct model_table *holder, struct base_arena *arena)
 {
-    const char *owning_db = identify_database(link, table->is_temporary ? "main" : "temp", arena);
+    const char *owning_db = identify_database(site, table->is_temporary ? "main" : "temp", arena);
     return owning_db && node_is_owned_by(holder, owning_db);
 }
 
-static int fail_name_taken(const struct vtabi_link *link, const struct model_table *holder,
+static int fail_name_taken(const struct vtabi_site *site, const struct model_table *holder,
                            const char *reason, struct base_err *err)
 {
     return base_err_set(err, BASE_E_EXISTS,
                         "table " NODE_DEFAULT_KEYSPACE ".%.*s already exists in %s, and %s; keep "
                         "its rows with USING ringlet(" NODE_DEFAULT_KEYSPACE ".%.*s), or delete "
                         "them with SELECT ringlet_cql('DROP TABLE " NODE_DEFAULT_KEYSPACE ".%.*s')",
-                        BASE_SLICE_ARG(holder->name), link->dir, reason,
+                        BASE_SLICE_ARG(holder->name), site->dir, reason,
                         BASE_SLICE_ARG(holder->name), BASE_SLICE_ARG(holder->name));
 }
 
 /* Returns true if the table's database may take over `stored` from another owning database, or from
  * none. A database without a file may not, unless the store ends with it. */
-static bool may_take_over(const struct vtabi_table *table, const struct vtabi_link *link,
+static bool may_take_over(const struct vtabi_table *table, const struct vtabi_site *site,
                           const struct model_table *stored)
 {
     const char *file = vtabi_get_path(table->host->db, table->schema);
-    return (file || link->temporary) && !table->is_temporary && !stored->view &&
-           node_is_abandoned_table(stored, node_dir(link->node));
+    return (file || site->temporary) && !table->is_temporary && !stored->view &&
+           node_is_abandoned_table(stored, node_dir(site->node));
 }
 
 /* Records `name` as the SQL name of the table. SQLite has checked that no other table has that
@@ -336,11 +336,11 @@ static int adopt_table(struct vtabi_table *table, const struct sql_definition *d
                        const char *owning_db, const struct model_schema *schema,
                        const struct model_table *holder, struct base_err *err)
 {
-    const struct vtabi_link *link = table->link;
+    const struct vtabi_site *site = table->site;
     const bool is_own = node_is_owned_by(holder, owning_db);
 
-    if (!is_own && (table->is_temporary || !node_is_abandoned_table(holder, node_dir(link->node))))
-        return fail_name_taken(link, holder, "belongs to another database", err);
+    if (!is_own && (table->is_temporary || !node_is_abandoned_table(holder, node_dir(site->node))))
+        return fail_name_taken(site, holder, "belongs to another database", err);
 
     int rc = vtabi_check_definition(table, definition, schema, holder, err);
     if (rc == BASE_E_EXISTS && err)
@@ -351,13 +351,13 @@ static int adopt_table(struct vtabi_table *table, const struct sql_definition *d
     if (rc != BASE_OK)
         return rc;
 
-    if (!is_own && !may_take_over(table, link, holder))
+    if (!is_own && !may_take_over(table, site, holder))
         return vtabi_registry_forget(table->host->db, table->schema, table->name, err);
 
     table->is_owned = true;
     table->id = is_own ? node_get_original_id(holder) : node_make_adopted_id(holder, table->name);
     BASE_TRY(record_name(table, table->name, err));
-    return is_own ? BASE_OK : node_adopt_table(link->node, holder->id, owning_db, table->id, err);
+    return is_own ? BASE_OK : node_adopt_table(site->node, holder->id, owning_db, table->id, err);
 }
 
 /* Returns false if `table` is NULL, or if a frame has created it and no definition has used it.
@@ -379,11 +379,11 @@ enum name_state {
  * commit. `definition` is NULL for a RENAME. An orphan, which a failed migration leaves, is set
  * aside. Returns EXISTS if the name would never become free, and the table that has it cannot be
  * adopted. After a failure, SQLite undoes the record with the statement. */
-static int reserve_name(struct vtabi_table *table, struct vtabi_link *link, const char *name,
+static int reserve_name(struct vtabi_table *table, struct vtabi_site *site, const char *name,
                         const struct sql_definition *definition, enum name_state *state,
                         struct base_err *err)
 {
-    const struct vtabi_owned_changes *changes = *find_changes(link, table->schema);
+    const struct vtabi_owned_changes *changes = *find_changes(site, table->schema);
     const char *owning_db = changes->owning_db;
     const struct model_table *holder = NULL;
     sqlite3 *db = table->host->db;
@@ -392,11 +392,11 @@ static int reserve_name(struct vtabi_table *table, struct vtabi_link *link, cons
 
     int rc = record_name(table, name, err);
     if (rc == BASE_OK)
-        rc = read_records(link, table->schema, owning_db, &arena, &records, err);
+        rc = read_records(site, table->schema, owning_db, &arena, &records, err);
     if (rc == BASE_OK)
-        rc = remove_leftovers(table, link, changes, &records, err);
+        rc = remove_leftovers(table, site, changes, &records, err);
 
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     if (rc == BASE_OK)
         rc = vtabi_find_namesake(schema, &records, name, &holder, err);
     if (rc == BASE_OK && definition)
@@ -407,21 +407,21 @@ static int reserve_name(struct vtabi_table *table, struct vtabi_link *link, cons
         *state = NAME_FREE;
     } else if (node_is_owned_by(holder, owning_db)
                    ? vtabi_find_record(&records, holder) != NULL
-                   : is_owned_by_sibling(table, link, holder, &arena)) {
+                   : is_owned_by_sibling(table, site, holder, &arena)) {
         *state = NAME_PENDING;
     } else if (vtabi_may_be_attached(db, table->schema, holder)) {
         rc = base_err_set(err, BASE_E_EXISTS,
                           "table " NODE_DEFAULT_KEYSPACE ".%.*s already exists in %s, and another "
                           "virtual table is attached to it; choose another name",
-                          BASE_SLICE_ARG(holder->name), link->dir);
+                          BASE_SLICE_ARG(holder->name), site->dir);
     } else if (vtabi_is_orphan(holder, &records, owning_db)) {
         *state = NAME_FREE;
-        rc = vtabi_set_orphan_aside(link->node, holder, owning_db, err);
+        rc = vtabi_set_orphan_aside(site->node, holder, owning_db, err);
     } else {
         *state = NAME_ADOPTED;
         rc = definition
                  ? adopt_table(table, definition, owning_db, schema, holder, err)
-                 : fail_name_taken(link, holder, "no definition in this database owns it", err);
+                 : fail_name_taken(site, holder, "no definition in this database owns it", err);
     }
 
     model_schema_release(schema);
@@ -440,16 +440,16 @@ struct base_uuid vtabi_make_random_uuid(void)
 int vtabi_owned_create(struct vtabi_table *table, const struct sql_definition *definition,
                        struct base_err *err)
 {
-    struct vtabi_link *link = table->link;
-    struct vtabi_owned_changes *changes = get_changes(link, table->schema);
+    struct vtabi_site *site = table->site;
+    struct vtabi_owned_changes *changes = get_changes(site, table->schema);
     enum name_state state = NAME_FREE;
 
     table->id = vtabi_make_random_uuid();
     if (!changes)
         return base_err_no_memory(err, NULL);
 
-    BASE_TRY(node_prepare_write(link->session, err));
-    BASE_TRY(reserve_name(table, link, table->name, definition, &state, err));
+    BASE_TRY(node_prepare_write(site->session, err));
+    BASE_TRY(reserve_name(table, site, table->name, definition, &state, err));
     if (state == NAME_ADOPTED)
         return BASE_OK;
 
@@ -475,7 +475,7 @@ int vtabi_owned_create(struct vtabi_table *table, const struct sql_definition *d
 
     bool exists;
     table->is_owned = true;
-    BASE_TRY(node_create_table(link->session, &cql, &exists, err));
+    BASE_TRY(node_create_table(site->session, &cql, &exists, err));
     return exists
                ? base_err_set(err, BASE_E_EXISTS,
                               "table " NODE_DEFAULT_KEYSPACE ".%s was created meanwhile; try again",
@@ -502,7 +502,7 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
                             "(ringlet_tables lists the names of copied tables)",
                             table->name);
 
-    struct model_schema *schema = node_schema(table->link->node);
+    struct model_schema *schema = node_schema(table->site->node);
     const struct model_table *stored = model_schema_table(schema, table->keyspace, table->cql_name);
     BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
@@ -529,29 +529,29 @@ int vtabi_owned_prepare_attach(const struct vtabi_table *table, struct base_err 
 void vtabi_owned_cancel_create(struct vtabi_table *table)
 {
     struct base_err err = {0};
-    struct vtabi_owned_changes *changes = *find_changes(table->link, table->schema);
+    struct vtabi_owned_changes *changes = *find_changes(table->site, table->schema);
     if (!was_created(changes, table->id))
         return; /* it was adopted */
     BASE_ASSERT(changes->created.len % sizeof table->id == 0);
     changes->created.len -= sizeof table->id;
-    log_failure(table->link,
-                node_drop_owned_table(table->link->node, table->id, changes->owning_db, &err),
+    log_failure(table->site,
+                node_drop_owned_table(table->site->node, table->id, changes->owning_db, &err),
                 &err);
 }
 
 /* Sets *is_own if the definition may drop or rename `stored`, the table that it uses. A restored or
  * copied table must match the definition, and must not have the record of another one. The
  * definition takes over a table that no other database owns. */
-static int test_ownership(struct vtabi_table *table, const struct vtabi_link *link,
+static int test_ownership(struct vtabi_table *table, const struct vtabi_site *site,
                           const char *owning_db, const struct model_table *stored, bool *is_own,
                           struct base_err *err)
 {
     *is_own = node_is_owned_by(stored, owning_db);
-    if (!*is_own && may_take_over(table, link, stored) &&
+    if (!*is_own && may_take_over(table, site, stored) &&
         vtabi_table_bind_for_plan(table, NULL) == BASE_OK) {
         *is_own = true;
-        BASE_TRY(node_prepare_write(link->session, err));
-        return node_adopt_table(link->node, stored->id, owning_db, table->id, err);
+        BASE_TRY(node_prepare_write(site->session, err));
+        return node_adopt_table(site->node, stored->id, owning_db, table->id, err);
     }
 
     if (!*is_own || base_uuid_equal(stored->id, table->id))
@@ -559,7 +559,7 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
 
     BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
-    const int rc = read_records(link, table->schema, owning_db, &arena, &records, err);
+    const int rc = read_records(site, table->schema, owning_db, &arena, &records, err);
     *is_own = rc == BASE_OK &&
               (base_uuid_equal(node_get_original_id(stored), table->id) ||
                !vtabi_find_record(&records, stored)) &&
@@ -569,14 +569,14 @@ static int test_ownership(struct vtabi_table *table, const struct vtabi_link *li
 
 /* Sets *id to the ID for the record of a DROP or RENAME, if the definition owns a table. Returns
  * INVALID for a RENAME if it uses a table that it does not own, whose CQL name would not follow. */
-static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *link,
+static int choose_record_id(struct vtabi_table *table, const struct vtabi_site *site,
                             const char *owning_db, bool is_drop, struct base_uuid *id,
                             struct base_err *err)
 {
-    struct model_schema *schema = node_schema(link->node);
-    const struct model_table *stored = vtabi_owned_find(table, link, schema);
+    struct model_schema *schema = node_schema(site->node);
+    const struct model_table *stored = vtabi_owned_find(table, site, schema);
     bool is_own = false;
-    int rc = stored ? test_ownership(table, link, owning_db, stored, &is_own, err) : BASE_OK;
+    int rc = stored ? test_ownership(table, site, owning_db, stored, &is_own, err) : BASE_OK;
 
     if (is_own && is_drop)
         *id = stored->id;
@@ -589,39 +589,39 @@ static int choose_record_id(struct vtabi_table *table, const struct vtabi_link *
         rc = base_err_set(err, BASE_E_INVALID,
                           "cannot rename table %s: its data in %s do not match its definition, or "
                           "belong to a database file at another path; copy the rows to a new table",
-                          table->name, link->dir);
+                          table->name, site->dir);
 
     model_schema_release(schema);
     return rc;
 }
 
-static int record_change(struct vtabi_table *table, struct vtabi_link *link, const char *name,
+static int record_change(struct vtabi_table *table, struct vtabi_site *site, const char *name,
                          struct base_err *err)
 {
-    struct vtabi_owned_changes *changes = link ? get_changes(link, table->schema) : NULL;
+    struct vtabi_owned_changes *changes = site ? get_changes(site, table->schema) : NULL;
     struct base_uuid id = table->id;
     enum name_state state;
-    if (link && !changes)
+    if (site && !changes)
         return base_err_no_memory(err, NULL);
-    if (link)
-        BASE_TRY(choose_record_id(table, link, changes->owning_db, !name, &id, err));
+    if (site)
+        BASE_TRY(choose_record_id(table, site, changes->owning_db, !name, &id, err));
     if (!base_uuid_equal(id, table->id))
         BASE_TRY(vtabi_registry_forget(table->host->db, table->schema, table->name, err));
-    if (link)
-        BASE_TRY(vtabi_txn_enlist(link, err)); /* `table` itself will get no xSync */
+    if (site)
+        BASE_TRY(vtabi_txn_enlist(site, err)); /* `table` itself will get no xSync */
     if (!name)
         return vtabi_registry_put(table->host->db, table->schema, id, table->name, true,
                                   table->node_spec, err);
     table->id = id;
-    return link ? reserve_name(table, link, name, NULL, &state, err)
+    return site ? reserve_name(table, site, name, NULL, &state, err)
                 : record_name(table, name, err);
 }
 
-int vtabi_owned_change(struct vtabi_table *table, struct vtabi_link *link, const char *name,
+int vtabi_owned_change(struct vtabi_table *table, struct vtabi_site *site, const char *name,
                        struct base_err *err)
 {
     const struct base_uuid recorded_id = table->id;
-    const int rc = record_change(table, link, name, err);
+    const int rc = record_change(table, site, name, err);
     if (rc != BASE_OK)
         table->id = recorded_id; /* SQLite undoes the new record with the statement */
     return rc;
@@ -631,9 +631,9 @@ int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err
 {
     BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
-    const char *owning_db = identify_database(table->link, table->schema, &arena);
+    const char *owning_db = identify_database(table->site, table->schema, &arena);
     const int rc = owning_db
-                       ? read_records(table->link, table->schema, owning_db, &arena, &records, err)
+                       ? read_records(table->site, table->schema, owning_db, &arena, &records, err)
                        : base_err_no_memory(err, NULL);
     const struct vtabi_record *record =
         owning_db && rc == BASE_OK ? vtabi_records_find_name(&records, table->name) : NULL;
@@ -658,49 +658,49 @@ static bool has_heir(const struct vtabi_records *records, const struct model_tab
 
 /* Refuses a commit that drops a pushed table which has unsent changes or an heir. This must precede
  * the writes, which a later failure would not undo. */
-static int check_pushed_drops(struct vtabi_link *link, const struct vtabi_records *records,
+static int check_pushed_drops(struct vtabi_site *site, const struct vtabi_records *records,
                               struct base_err *err)
 {
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && i < records->count; i++) {
         const struct model_table *table = model_schema_table_by_id(schema, records->items[i].id);
         if (!records->items[i].name && model_table_get_outbox(schema, table) &&
             !model_table_is_dropping(table))
             rc = has_heir(records, table) ? model_outbox_refuse_replacement(table, err)
-                                          : push_check_sent(link->session, table, err);
+                                          : push_check_sent(site->session, table, err);
     }
 
     model_schema_release(schema);
     return rc;
 }
 
-int vtabi_owned_prepare_commit(struct vtabi_link *link, struct base_err *err)
+int vtabi_owned_prepare_commit(struct vtabi_site *site, struct base_err *err)
 {
-    sqlite3 *db = link->host->db;
+    sqlite3 *db = site->host->db;
     int rc = BASE_OK;
-    for (struct vtabi_owned_changes *c = link->owned_changes; c && rc == BASE_OK; c = c->next) {
+    for (struct vtabi_owned_changes *c = site->owned_changes; c && rc == BASE_OK; c = c->next) {
         /* An entry may be left from an earlier transaction. */
         if (sqlite3_txn_state(db, c->schema) != SQLITE_TXN_WRITE)
             continue;
         c->is_in_doubt |= c->is_prepared; /* COMMIT is being retried */
-        rc = read_records(link, c->schema, c->owning_db, &c->arena, &c->records, err);
+        rc = read_records(site, c->schema, c->owning_db, &c->arena, &c->records, err);
         if (rc == BASE_OK)
-            rc = check_pushed_drops(link, &c->records, err);
+            rc = check_pushed_drops(site, &c->records, err);
         if (rc == BASE_OK) /* the transaction may have copied a table that it drops */
-            rc = node_session_lock_reads(link->session, err);
+            rc = node_session_lock_reads(site->session, err);
         c->is_prepared = rc == BASE_OK;
     }
     return rc;
 }
 
-int vtabi_owned_mark_drops(struct vtabi_link *link, struct base_err *err)
+int vtabi_owned_mark_drops(struct vtabi_site *site, struct base_err *err)
 {
-    for (const struct vtabi_owned_changes *c = link->owned_changes; c; c = c->next)
-        for (size_t i = 0; c->is_prepared && !link->temporary && i < c->records.count; i++)
+    for (const struct vtabi_owned_changes *c = site->owned_changes; c; c = c->next)
+        for (size_t i = 0; c->is_prepared && !site->temporary && i < c->records.count; i++)
             if (!c->records.items[i].name)
                 BASE_TRY(
-                    node_set_dropping(link->node, c->records.items[i].id, c->owning_db, true, err));
+                    node_set_dropping(site->node, c->records.items[i].id, c->owning_db, true, err));
     return BASE_OK;
 }
 
@@ -713,47 +713,47 @@ int vtabi_owned_cancel_drop(struct vtabi_table *table, struct base_err *err)
         return BASE_OK;
 
     BASE_AUTO_ARENA(arena);
-    const char *owning_db = identify_database(table->link, table->schema, &arena);
-    BASE_TRY(owning_db ? node_set_dropping(table->link->node, table->binding->table->id, owning_db,
+    const char *owning_db = identify_database(table->site, table->schema, &arena);
+    BASE_TRY(owning_db ? node_set_dropping(table->site->node, table->binding->table->id, owning_db,
                                            false, err)
                        : base_err_no_memory(err, NULL));
     return vtabi_table_bind(table, err);
 }
 
 /* Removes the tables of case 2, and makes the store agree with the committed `records`. */
-static void apply_changes(const struct vtabi_link *link, const struct vtabi_owned_changes *changes,
+static void apply_changes(const struct vtabi_site *site, const struct vtabi_owned_changes *changes,
                           const struct vtabi_records *records)
 {
     struct base_err err = {0};
     struct base_uuid id;
-    if (changes->pid != getpid() || !link->node)
+    if (changes->pid != getpid() || !site->node)
         return;
 
     /* The store's changes are durable at once, whereas a power loss may still undo the commit that
      * decided them. The definitions would then come back without their tables. */
-    int rc = link->temporary ? BASE_OK : vtabi_sync_database(link->host->db, changes->schema, &err);
+    int rc = site->temporary ? BASE_OK : vtabi_sync_database(site->host->db, changes->schema, &err);
     for (size_t at = 0; rc == BASE_OK && at < changes->created.len; at += sizeof id) {
         memcpy(&id, changes->created.data + at, sizeof id);
         if (!vtabi_records_find_id(records, id) &&
-            ((!changes->is_prepared && !changes->is_in_doubt) || is_empty_table(link, id)))
-            rc = node_drop_owned_table(link->node, id, changes->owning_db, &err);
+            ((!changes->is_prepared && !changes->is_in_doubt) || is_empty_table(site, id)))
+            rc = node_drop_owned_table(site->node, id, changes->owning_db, &err);
     }
     if (rc == BASE_OK)
-        rc = vtabi_reconcile(link->node, records, changes->owning_db, &err);
-    log_failure(link, rc, &err);
+        rc = vtabi_reconcile(site->node, records, changes->owning_db, &err);
+    log_failure(site, rc, &err);
 }
 
-void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
+void vtabi_owned_end_transaction(struct vtabi_site *site, bool is_committed)
 {
-    BASE_ASSERT(link->joined_count == 1); /* README.md, invariant 3 */
-    for (struct vtabi_owned_changes **at = &link->owned_changes, *changes; (changes = *at);) {
+    BASE_ASSERT(site->joined_count == 1); /* README.md, invariant 3 */
+    for (struct vtabi_owned_changes **at = &site->owned_changes, *changes; (changes = *at);) {
         /* A COMMIT that fails after xSync may have taken effect nevertheless, if the cause was an
          * I/O error. The new tables then stay until the registry has been read again. */
         const bool is_known =
             is_committed ? changes->is_prepared : !changes->is_prepared && !changes->is_in_doubt;
 
         if (is_known)
-            apply_changes(link, changes,
+            apply_changes(site, changes,
                           is_committed ? &changes->records : &(struct vtabi_records){0});
         if (is_known || !changes->created.len) {
             *at = changes->next;
@@ -763,7 +763,7 @@ void vtabi_owned_end_transaction(struct vtabi_link *link, bool is_committed)
 
         changes->is_in_doubt = true;
         changes->is_prepared = false;
-        link->is_recovered = false;
+        site->is_recovered = false;
         at = &changes->next;
     }
 }
@@ -778,14 +778,14 @@ static bool reads_committed_data(sqlite3 *db)
 }
 
 /* Sets *records to the committed registry, and returns true if the store lags behind it. */
-static bool find_unfinished_changes(struct vtabi_link *link, struct vtabi_owned_changes *changes,
+static bool find_unfinished_changes(struct vtabi_site *site, struct vtabi_owned_changes *changes,
                                     struct vtabi_records *records)
 {
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     bool owns_tables = false, lags = changes->created.len > 0;
     for (size_t i = 0; !owns_tables && i < schema->table_count; i++)
         owns_tables = node_is_owned_by(schema->tables_by_id[i], changes->owning_db);
-    const bool is_read = owns_tables && read_records(link, changes->schema, changes->owning_db,
+    const bool is_read = owns_tables && read_records(site, changes->schema, changes->owning_db,
                                                      &changes->arena, records, NULL) == BASE_OK;
     for (size_t i = 0; is_read && !lags && i < records->count; i++)
         lags = vtabi_needs_reconciling(schema, &records->items[i], changes->owning_db);
@@ -793,30 +793,30 @@ static bool find_unfinished_changes(struct vtabi_link *link, struct vtabi_owned_
     return is_read && lags;
 }
 
-void vtabi_owned_recover(struct vtabi_link *link, const char *schema)
+void vtabi_owned_recover(struct vtabi_site *site, const char *schema)
 {
-    sqlite3 *db = link->host->db;
+    sqlite3 *db = site->host->db;
     struct vtabi_records records;
 
-    const bool is_in_transaction = !sqlite3_get_autocommit(db) || link->joined_count ||
+    const bool is_in_transaction = !sqlite3_get_autocommit(db) || site->joined_count ||
                                    sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
-    if (!vtabi_link_can(link, VTABI_OWN_TABLES) ||
-        (is_in_transaction && *find_changes(link, schema)))
+    if (!vtabi_site_can(site, VTABI_OWN_TABLES) ||
+        (is_in_transaction && *find_changes(site, schema)))
         return;
 
-    struct vtabi_owned_changes *changes = get_changes(link, schema);
+    struct vtabi_owned_changes *changes = get_changes(site, schema);
     if (!changes)
         return;
 
-    const bool lags = find_unfinished_changes(link, changes, &records);
-    link->is_recovered = !(lags && is_in_transaction);
+    const bool lags = find_unfinished_changes(site, changes, &records);
+    site->is_recovered = !(lags && is_in_transaction);
     if (lags &&
         (is_in_transaction || !reads_committed_data(db) || sqlite3_db_readonly(db, schema) != 0 ||
-         vtabi_check_writable(link, NULL) != BASE_OK))
+         vtabi_check_writable(site, NULL) != BASE_OK))
         return; /* the entry stays, so that CQL cannot use the affected names */
 
     if (lags)
-        apply_changes(link, changes, &records);
-    *find_changes(link, schema) = changes->next;
+        apply_changes(site, changes, &records);
+    *find_changes(site, schema) = changes->next;
     free_changes(changes);
 }

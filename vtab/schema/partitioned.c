@@ -61,13 +61,13 @@ static uint32_t read_field(sqlite3_file *file, int offset)
  * is set. An outage is left for the statement to report. */
 static void follow_keyspace(struct vtabi_partitioned *p, bool needs_latest)
 {
-    const struct vtabi_link *link = p->host->default_link;
+    const struct vtabi_site *site = p->host->default_site;
     p->host->is_in_vfs = true;
     if (needs_latest || !vtabi_file_has_checked_schema(vtabi_file_find(p->host->db, "main")))
-        (void)!node_refresh_schema(link->session, false, NULL);
+        (void)!node_refresh_schema(site->session, false, NULL);
     p->host->is_in_vfs = false;
 
-    const uint64_t epoch = node_schema_epoch(link->node);
+    const uint64_t epoch = node_schema_epoch(site->node);
     if (epoch != p->epoch && !p->is_past)
         p->hash = vtabi_mirror_hash(p->host);
     p->epoch = epoch;
@@ -128,7 +128,7 @@ static int lock_enlist_schema(sqlite3_file *file, int level)
 {
     struct vtabi_partitioned *p = BASE_CONTAINER((sqlite3_io_methods *)file->pMethods,
                                                  struct vtabi_partitioned, enlist_methods);
-    const bool is_enlisting = p->host->enlisting_link != NULL;
+    const bool is_enlisting = p->host->enlisting_site != NULL;
     if (level == SQLITE_LOCK_SHARED && is_enlisting != p->has_enlist_table) {
         BASE_TRY(rebuild(p, file, is_enlisting ? ENLIST_TABLE : NO_TABLES));
         p->has_enlist_table = is_enlisting;
@@ -370,7 +370,7 @@ static int check_unused_in_main(sqlite3 *db, const char *name, struct base_err *
 int vtabi_partitioned_check_name(const struct vtabi_table *table, const char *name,
                                  struct base_err *err)
 {
-    if (table->is_mirrored && node_is_cql_only(table->host->default_link->node) &&
+    if (table->is_mirrored && node_is_cql_only(table->host->default_site->node) &&
         !model_short_name_valid(base_slice_str(name)))
         return base_err_set(err, BASE_E_INVALID, "table %s: " VTABI_NAME_REFUSAL, name);
 
@@ -503,7 +503,7 @@ static int move_definition(struct vtabi_table *table, const struct sql_definitio
     const bool may_exist = definition->attach || vtabi_is_running(db, "CREATE VIRTUAL TABLE IF");
     int cookie;
     if (!sqlite3_get_autocommit(db)) /* the placeholder gets no xRelease */
-        BASE_TRY(vtabi_txn_enlist(table->host->default_link, err));
+        BASE_TRY(vtabi_txn_enlist(table->host->default_site, err));
 
     BASE_TRY(vtabi_exec(
         db, err, "DELETE FROM main.sqlite_schema WHERE type = 'table' AND name = %Q", table->name));

@@ -43,8 +43,8 @@ char *vtabi_partitioned_get_arguments(const struct vtabi_host *host, const char 
 /* Hides a table of the mirror, which the connection has dropped, from views and triggers. */
 void vtabi_partitioned_note_drop(const struct vtabi_table *table);
 
-/* Returns the database whose table ringlet_enlist a link should write. It may run SQL, and
- * attach that database. The caller has set host->enlisting_link. */
+/* Returns the database whose table ringlet_enlist a site should write. It may run SQL, and
+ * attach that database. The caller has set host->enlisting_site. */
 const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host);
 /* Returns EXISTS if `table` is in the mirror, and an ordinary table or a view is called `name`.
  * Returns INVALID if the server cannot store that name. */

@@ -79,12 +79,12 @@ struct vtabi_table {
     sqlite3_vtab base; /* must be first */
     struct vtabi_host *host;
     struct vtabi_table *next;
-    struct vtabi_link *link; /* resolved at first use */
-    bool may_use_link;       /* vtabi_check_access has passed */
-    bool is_direct_only;     /* declared SQLITE_VTAB_DIRECTONLY; `link` is then never NULL */
-    /* The link for which the table was declared SQLITE_VTAB_INNOCUOUS, which lets an untrusted
+    struct vtabi_site *site; /* resolved at first use */
+    bool may_use_site;       /* vtabi_check_access has passed */
+    bool is_direct_only;     /* declared SQLITE_VTAB_DIRECTONLY; `site` is then never NULL */
+    /* The site for which the table was declared SQLITE_VTAB_INNOCUOUS, which lets an untrusted
      * schema's views and triggers use it, or NULL. */
-    const struct vtabi_link *innocuous_link;
+    const struct vtabi_site *innocuous_site;
     struct vtabi_binding *binding;
     char *schema, *name;                /* the SQLite database and table names */
     struct base_arena arena;            /* holds the parsed definition */
@@ -133,12 +133,12 @@ struct vtabi_table {
     int row_key_column;                                 /* declared index of ringlet_key */
     int hidden[VTABI_HIDDEN_KINDS][VTABI_HIDDEN_NAMES]; /* declared indexes; -1 if absent */
     struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */
-    /* The table takes part in its link's transaction, and has been written in it. */
+    /* The table takes part in its site's transaction, and has been written in it. */
     bool joined, wrote;
     bool has_statement_write; /* xUpdate has been called since xBegin or xSavepoint */
     bool has_warned;          /* that its writes are dated ahead of the clock */
     bool may_write;           /* the read-only check passed for the current transaction */
-    unsigned sync_round;      /* the link's `sync_round` at this table's last xSync, or 0 */
+    unsigned sync_round;      /* the site's `sync_round` at this table's last xSync, or 0 */
     /* An INSERT reads the connection's statements only if they may have changed. The
      * flag is cleared by xBegin and xSavepoint, one of which precedes every INSERT ... SELECT. The
      * number is the host's `plan_count` when no changeset was being applied to the table. */
@@ -198,11 +198,11 @@ BASE_MUST int vtabi_check_declared_columns(struct vtabi_table *table,
 BASE_MUST int vtabi_load_constraints(struct vtabi_table *table, const struct vtabi_binding *binding,
                                      struct base_err *err);
 /* Stores table->definition_to_store if the CQL table has no definition and the connection may
- * write, and returns true if it has done so. The link must be open. The function does nothing while
- * the link has a transaction or a scan, and only logs failures. */
+ * write, and returns true if it has done so. The site must be open. The function does nothing while
+ * the site has a transaction or a scan, and only logs failures. */
 bool vtabi_store_definition(struct vtabi_table *table);
-/* Does the same for all tables of the database `schema` that use the link. */
-void vtabi_store_definitions(const struct vtabi_link *link, const char *schema);
+/* Does the same for all tables of the database `schema` that use the site. */
+void vtabi_store_definitions(const struct vtabi_site *site, const char *schema);
 /* Creates the vector indexes that a new definition declares, unless its CQL table has them. Returns
  * EXISTS if one of them has another metric, or the error of CREATE INDEX. */
 BASE_MUST int vtabi_create_declared_indexes(const struct vtabi_table *table, struct base_err *err);
@@ -255,9 +255,9 @@ bool vtabi_table_is_found_by_id(const struct vtabi_table *table, const struct mo
  * it returns NOTFOUND. The caller releases *schema in any case. */
 BASE_MUST int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **schema,
                                   const struct model_table **found, struct base_err *err);
-/* Opens the table's link and binds the table to the current schema. Returns CLOSED after a fork,
+/* Opens the table's site and binds the table to the current schema. Returns CLOSED after a fork,
  * NOTFOUND if the CQL table does not exist, STALE if it no longer matches the declaration, or the
- * error from opening the link. */
+ * error from opening the site. */
 BASE_MUST int vtabi_table_bind(struct vtabi_table *table, struct base_err *err);
 /* Binds the table for xBestIndex, as vtabi_table_bind() does. If the cluster cannot be opened, the
  * rest of the statement gets the same error without waiting again. */

@@ -318,7 +318,7 @@ static int complete_round(struct cursor *c, struct base_err *err)
     struct model_top *top = &c->ranked->ranking.top;
     if (c->ranked->is_full || top->count == top->count_max || !c->cmd.rank ||
         !model_order_is_approximate(&c->cmd.rank->order) ||
-        vtabi_link_can(c->link, VTABI_RANK_ROWS))
+        vtabi_site_can(c->site, VTABI_RANK_ROWS))
         return BASE_OK;
     c->cmd.rank = NULL;
     return read_round(c, UINT64_MAX, err);
@@ -400,7 +400,7 @@ static int read_round_with_lookup(struct cursor *c, struct base_err *err)
     /* In a cluster's transaction, the other rows of a probe could fail the COMMIT. */
     if (!c->cmd.rank || c->run.uses_lookups ||
         (!c->run.has_snapshot &&
-         (!sqlite3_get_autocommit(c->table->host->db) || c->link->joined_count ||
+         (!sqlite3_get_autocommit(c->table->host->db) || c->site->joined_count ||
           c->binding->table->options.transactional)))
         return look_up(c, UINT64_MAX, &is_done, err);
 

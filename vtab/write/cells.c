@@ -25,7 +25,7 @@
 int64_t vtabi_write_get_now_s(struct vtabi_write *w)
 {
     if (w->now_s == 0)
-        w->now_s = node_now_s(w->table->link->node);
+        w->now_s = node_now_s(w->table->site->node);
     return w->now_s;
 }
 
@@ -72,7 +72,7 @@ static int put_elements(const struct vtabi_write *w, struct model_row_builder *r
         struct base_uuid position;
 
         if (is_list && ticks % TICKS_PER_US == 0)
-            ticks = node_table_timestamp(w->table->link->node, w->schema->id) * TICKS_PER_US;
+            ticks = node_table_timestamp(w->table->site->node, w->schema->id) * TICKS_PER_US;
         if (is_list)
             position = model_list_position(ticks, node);
 

@@ -48,7 +48,7 @@ static int check_order_is_known(struct vtabi_write *w)
 {
     const struct vtabi_table *table = w->table;
     if (!table->is_mirrored || !table->attached || table->column_count == 1 ||
-        vtabi_link_can(table->link, VTABI_EDIT_DEFINITIONS) ||
+        vtabi_site_can(table->site, VTABI_EDIT_DEFINITIONS) ||
         vtabi_find_source(vtabi_write_get_statement(w),
                           vtabi_column_name(table, table->first_user_column)) !=
             VTABI_SOURCE_POSITION)

@@ -167,38 +167,38 @@ static int set_consistency(struct vtabi_write *w)
 static int probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
                  int64_t now_s, struct model_live_row *live, bool *found)
 {
-    struct vtabi_link *link = w->table->link;
-    struct model_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
+    struct vtabi_site *site = w->table->site;
+    struct model_read *cmd = &site->probe_cmd; /* the command and range must outlive this call */
 
-    link->probe_range = (struct model_range){ckey, ckey};
+    site->probe_range = (struct model_range){ckey, ckey};
     *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
-    const enum node_protection protection = node_txn_get_protection(link->session, w->schema);
+    const enum node_protection protection = node_txn_get_protection(site->session, w->schema);
     cmd->prefers_own_writes = !w->has_writetime && (protection == NODE_PROTECT_RECORD ||
                                                     protection == NODE_PROTECT_VALUES);
     cmd->now_s = now_s;
     cmd->table_id = w->schema->id;
     cmd->epoch = w->binding->schema->epoch;
     cmd->pkey = pkey;
-    cmd->slices = ckey.len ? (struct model_slices){&link->probe_range, 1} : model_slices_all;
+    cmd->slices = ckey.len ? (struct model_slices){&site->probe_range, 1} : model_slices_all;
     cmd->row_limit = 1;
 
-    int rc = node_read_open(link->session, w->schema, cmd,
+    int rc = node_read_open(site->session, w->schema, cmd,
                             w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency,
-                            &link->probe, w->err);
-    link->is_probe_open = rc == BASE_OK;
+                            &site->probe, w->err);
+    site->is_probe_open = rc == BASE_OK;
 
     if (rc == BASE_OK)
-        rc = node_read_next(link->probe, live, w->err);
+        rc = node_read_next(site->probe, live, w->err);
     *found = rc == BASE_OK && live->pkey.len && (ckey.len || live->static_row.len);
     return rc; /* the read stays open until close_probe_read() */
 }
 
 static void close_probe_read(struct vtabi_write *w)
 {
-    if (w->table->link->is_probe_open)
-        node_read_close(w->table->link->probe);
-    w->table->link->is_probe_open = false;
+    if (w->table->site->is_probe_open)
+        node_read_close(w->table->site->probe);
+    w->table->site->is_probe_open = false;
 }
 
 /* Keys. */
@@ -350,7 +350,7 @@ static int find_built_key(struct vtabi_write *w, bool *found)
     struct node_read *read = NULL;
     struct model_live_row live;
     int rc =
-        node_read_open(w->table->link->session, w->schema, &cmd,
+        node_read_open(w->table->site->session, w->schema, &cmd,
                        w->consistency == BASE_CL_ANY ? BASE_CL_ONE : w->consistency, &read, w->err);
     if (rc == BASE_OK)
         rc = node_read_next(read, &live, w->err);
@@ -397,7 +397,7 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
  * so the buffer is reused. */
 static int submit_mutations(struct vtabi_write *w, size_t count)
 {
-    struct node_session *session = w->table->link->session;
+    struct node_session *session = w->table->site->session;
     const bool is_first = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
     struct model_write spec = {.mutations = base_buf_view(&w->writer->mutation),
@@ -452,7 +452,7 @@ static int submit_if_absent(struct vtabi_write *w)
     unsigned flags;
     BASE_TRY(vtabi_txn_prepare_conditional_insert(table, w->conflict, &flags, w->err));
     table->wrote = true;
-    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, flags, w->err);
+    int rc = node_insert_if_absent(table->site->session, w->schema, &spec, flags, w->err);
     if (rc == BASE_E_CONDITION)
         return fail_duplicate_key(w);
     return rc;
@@ -518,7 +518,7 @@ static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struc
         return BASE_OK;
     if (!model_cell_times_check(times.bytes) || w->conflict != SQLITE_REPLACE ||
         vtabi_get_hidden_value(w, VTABI_TTL) ||
-        !vtabi_link_can(w->table->link, VTABI_SET_CELL_TIMES))
+        !vtabi_site_can(w->table->site, VTABI_SET_CELL_TIMES))
         return base_err_set(
             w->err, BASE_E_INVALID,
             "%s.writetime: must be microseconds since 1970 or, in a REPLACE without "
@@ -678,7 +678,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 
     BASE_TRY(split_key(w, key_argument, &pkey, &ckey));
     BASE_TRY(set_consistency(w));
-    w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
+    w->ts = node_table_timestamp(w->table->site->node, w->schema->id);
     if (ckey.len)
         BASE_TRY(vtabi_build_row_deletion(w));
     else
@@ -688,7 +688,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 
     /* The buffer is empty if the session has taken it. The next row then begins the run. */
     if (ckey.len && w->schema->clustering_count && !w->schema->options.cdc)
-        node_begin_deletion_run(w->table->link->session, base_buf_view(&w->writer->mutation));
+        node_begin_deletion_run(w->table->site->session, base_buf_view(&w->writer->mutation));
     return BASE_OK;
 }
 
@@ -697,13 +697,13 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 static bool extend_deletion_run(struct vtabi_table *table, sqlite3_value *key_argument)
 {
     struct base_buf *key = &table->writer->old_key;
-    if (!table->wrote || !table->link->session || table->hex_key_column < 0 ||
+    if (!table->wrote || !table->site->session || table->hex_key_column < 0 ||
         table->dropped_column_read)
         return false;
 
     base_buf_reset(key);
     return vtabi_value_decode_hex(key_argument, key) == BASE_OK &&
-           node_extend_deletion_run(table->link->session, table->binding->table,
+           node_extend_deletion_run(table->site->session, table->binding->table,
                                     base_buf_view(key));
 }
 
@@ -779,12 +779,12 @@ static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
 /* Makes the write depend on every column of w->old. A standalone store does so for any row. */
 static int depend_on_old_row(struct vtabi_write *w)
 {
-    struct vtabi_link *link = w->table->link;
+    struct vtabi_site *site = w->table->site;
     BASE_ASSERT(w->old); /* README.md, invariant 2 */
     w->dependencies |= NODE_WRITE_WHOLE_ROW;
-    if (node_txn_get_protection(link->session, w->schema) != NODE_PROTECT_VALUES)
+    if (node_txn_get_protection(site->session, w->schema) != NODE_PROTECT_VALUES)
         return BASE_OK;
-    return node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err);
+    return node_txn_note_values(site->session, w->schema, &w->old->live, NULL, w->err);
 }
 
 /* Executes an UPDATE that changes the primary key, by writing a complete new row and deleting the
@@ -891,7 +891,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
      * write even if nothing else changes. */
     const bool changes_scale = model_row_decode(w->old->live.row, &head) &&
                                !base_slice_equal(head.originals, base_buf_view(&b->originals));
-    if (changes_scale && !vtabi_link_can(w->table->link, VTABI_RESCALE_KEYS))
+    if (changes_scale && !vtabi_site_can(w->table->site, VTABI_RESCALE_KEYS))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: Cassandra cannot change only the scale of a decimal key; assign "
                             "the key as it is stored",
@@ -926,7 +926,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     /* A vanished row is skipped, unless the write was to renew it or depends on the read. */
     if (rc == BASE_OK && found)
         rc = update_old_row(w, pkey, ckey);
-    else if (rc == BASE_OK && (w->has_ttl || w->table->link->probe_cmd.prefers_own_writes))
+    else if (rc == BASE_OK && (w->has_ttl || w->table->site->probe_cmd.prefers_own_writes))
         rc = base_err_set(w->err, BASE_E_CONFLICT,
                           "%s: a row was deleted or has expired since the statement read it; run "
                           "the statement again",
@@ -1003,7 +1003,7 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
                             table->name);
     if (!table->in_update_from) {
         vtabi_key_set_clear(&table->updated_keys);
-        BASE_TRY(node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err));
+        BASE_TRY(node_txn_savepoint(table->site->session, STATEMENT_SAVEPOINT, w->err));
         table->in_update_from = true;
     }
     if (model_table_has_counters(w->schema) || assigns_key_column(w))
@@ -1055,7 +1055,7 @@ static void undo_update_from(const struct vtabi_write *w)
     const bool keeps_earlier_rows =
         w->sqlite_rc && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL);
     if (w->table->in_update_from && !keeps_earlier_rows)
-        node_txn_rollback_to(w->table->link->session, STATEMENT_SAVEPOINT);
+        node_txn_rollback_to(w->table->site->session, STATEMENT_SAVEPOINT);
 }
 
 /* xUpdate. */
@@ -1107,8 +1107,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.writer->mutation);
-    if (table->link->defers_inserts)
-        table->link->has_nested_write |= !w.insert || !vtabi_table_classify_write(table).is_insert;
+    if (table->site->defers_inserts)
+        table->site->has_nested_write |= !w.insert || !vtabi_table_classify_write(table).is_insert;
 
     if (argc == 1)
         rc = delete_row(&w, argv[0]);
@@ -1119,13 +1119,13 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     if (rc == BASE_OK && w.insert && has_integer_key(&w))
         *rowid = (int64_t)base_get_be64(w.writer->pk.data);
 
-    table->link->has_updated = true;
+    table->site->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;
 
     /* An earlier row whose key exists would have failed first. */
-    if (table->link->defers_inserts && !table->link->has_nested_write && rc != BASE_E_CONDITION &&
-        node_txn_has_duplicate(table->link->session))
+    if (table->site->defers_inserts && !table->site->has_nested_write && rc != BASE_E_CONDITION &&
+        node_txn_has_duplicate(table->site->session))
         rc = fail_duplicate_key(&w);
     int sqlite_rc = vtabi_report_status(vtab, rc, &err);
     return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;

@@ -99,7 +99,7 @@ static int set_writetime(struct vtabi_write *w)
 {
     sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_WRITETIME);
     w->has_writetime = value && sqlite3_value_type(value) != SQLITE_NULL;
-    w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
+    w->ts = node_table_timestamp(w->table->site->node, w->schema->id);
     if (!w->has_writetime)
         return BASE_OK;
 
@@ -116,7 +116,7 @@ static int set_writetime(struct vtabi_write *w)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);
     BASE_TRY(vtabi_check_time_unit(w->table, VTABI_WRITETIME, value, w->err));
-    return node_timestamp_check(w->table->link->node, w->binding->table, w->ts, w->err);
+    return node_timestamp_check(w->table->site->node, w->binding->table, w->ts, w->err);
 }
 
 int vtabi_set_write_times(struct vtabi_write *w)
