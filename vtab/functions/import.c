@@ -163,20 +163,20 @@ static int import_verdict(void *ctx, const struct node_verdict *v, struct base_e
 int vtabi_import_keyspace(struct vtabi_host *host, const char *name, struct base_buf *names,
                           struct base_err *err)
 {
-    struct vtabi_link *link;
+    struct vtabi_site *site;
 
-    BASE_TRY(vtabi_host_open_default_link(host, true, &link, err));
-    if (vtabi_link_can(link, VTABI_ALTER_LOCALLY) && lacks_definitions(link->node, name))
-        vtabi_store_definitions(link, "main");
+    BASE_TRY(vtabi_host_open_default_site(host, true, &site, err));
+    if (vtabi_site_can(site, VTABI_ALTER_LOCALLY) && lacks_definitions(site->node, name))
+        vtabi_store_definitions(site, "main");
 
-    struct model_schema *schema = node_schema(link->node);
+    struct model_schema *schema = node_schema(site->node);
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
     int rc = keyspace ? attach_memory_database(host, name, err)
                       : base_err_set(err, BASE_E_NOTFOUND,
                                      "ringlet_import: keyspace %s does not exist in %s; "
                                      "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
-                                     name, link->dir);
-    rc = vtabi_suggest_connect(link, rc, err);
+                                     name, site->dir);
+    rc = vtabi_suggest_connect(site, rc, err);
 
     for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++) {
         struct node_verdict verdict;
@@ -196,7 +196,7 @@ int vtabi_import_keyspace(struct vtabi_host *host, const char *name, struct base
     if (rc == BASE_OK)
         rc = put_table_names(keyspace, names);
     if (rc == BASE_OK)
-        rc = node_list_verdicts(link->session, keyspace->name, import_verdict,
+        rc = node_list_verdicts(site->session, keyspace->name, import_verdict,
                                 &(struct import){host->db, names}, err);
     model_schema_release(schema);
     return rc;

@@ -24,37 +24,37 @@ static int open_row_read(struct vtabi_write *w, struct base_slice pkey,
     cmd->pkey = pkey;
     cmd->slices = range->lo.len ? (struct model_slices){range, 1} : model_slices_all;
     cmd->row_limit = 1;
-    return node_read_open(w->table->link->session, w->schema, cmd, consistency, read, w->err);
+    return node_read_open(w->table->site->session, w->schema, cmd, consistency, read, w->err);
 }
 
 int vtabi_probe(struct vtabi_write *w, struct base_slice pkey, struct base_slice ckey,
                 int64_t now_s, struct model_live_row *live, bool *found)
 {
-    struct vtabi_link *link = w->table->link;
-    struct model_read *cmd = &link->probe_cmd; /* the command and range must outlive this call */
+    struct vtabi_site *site = w->table->site;
+    struct model_read *cmd = &site->probe_cmd; /* the command and range must outlive this call */
 
-    link->probe_range = (struct model_range){ckey, ckey};
+    site->probe_range = (struct model_range){ckey, ckey};
     *cmd = MODEL_READ_INIT;
     cmd->times = true; /* if the row moves, its cells keep their expiry times */
-    const enum node_protection protection = node_txn_get_protection(link->session, w->schema);
+    const enum node_protection protection = node_txn_get_protection(site->session, w->schema);
     cmd->prefers_own_writes = !w->has_writetime && (protection == NODE_PROTECT_RECORD ||
                                                     protection == NODE_PROTECT_VALUES);
     cmd->now_s = now_s;
 
-    int rc = open_row_read(w, pkey, &link->probe_range, cmd, &link->probe);
-    link->is_probe_open = rc == BASE_OK;
+    int rc = open_row_read(w, pkey, &site->probe_range, cmd, &site->probe);
+    site->is_probe_open = rc == BASE_OK;
 
     if (rc == BASE_OK)
-        rc = node_read_next(link->probe, live, w->err);
+        rc = node_read_next(site->probe, live, w->err);
     *found = rc == BASE_OK && live->pkey.len && (ckey.len || live->static_row.len);
     return rc; /* the read stays open until vtabi_close_probe() */
 }
 
 void vtabi_close_probe(struct vtabi_write *w)
 {
-    if (w->table->link->is_probe_open)
-        node_read_close(w->table->link->probe);
-    w->table->link->is_probe_open = false;
+    if (w->table->site->is_probe_open)
+        node_read_close(w->table->site->probe);
+    w->table->site->is_probe_open = false;
 }
 
 /* The new key. */

@@ -97,7 +97,7 @@ static int put_mutation(struct vtabi_write *w, struct base_slice pkey, struct ba
  * so the buffer is reused. */
 static int submit_mutations(struct vtabi_write *w, size_t count)
 {
-    struct node_session *session = w->table->link->session;
+    struct node_session *session = w->table->site->session;
     const bool is_first = !w->table->wrote && sqlite3_get_autocommit(w->table->host->db);
     w->table->wrote = true;
     struct model_write spec = {.mutations = base_buf_view(&w->writer->mutation),
@@ -145,7 +145,7 @@ static int submit_if_absent(struct vtabi_write *w)
     unsigned flags;
     BASE_TRY(vtabi_txn_prepare_conditional_insert(table, w->conflict, &flags, w->err));
     table->wrote = true;
-    int rc = node_insert_if_absent(table->link->session, w->schema, &spec, flags, w->err);
+    int rc = node_insert_if_absent(table->site->session, w->schema, &spec, flags, w->err);
     if (rc == BASE_E_CONDITION)
         return vtabi_refuse_duplicate_key(w);
     return rc;
@@ -211,7 +211,7 @@ static int apply_cell_times(struct vtabi_write *w, struct base_slice ckey, struc
         return BASE_OK;
     if (!model_cell_times_check(times.bytes) || w->conflict != SQLITE_REPLACE ||
         vtabi_get_hidden_value(w, VTABI_TTL) ||
-        !vtabi_link_can(w->table->link, VTABI_SET_CELL_TIMES))
+        !vtabi_site_can(w->table->site, VTABI_SET_CELL_TIMES))
         return base_err_set(
             w->err, BASE_E_INVALID,
             "%s.writetime: must be microseconds since 1970 or, in a REPLACE without "
@@ -334,7 +334,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 
     BASE_TRY(vtabi_split_key(w, key_argument, &pkey, &ckey));
     BASE_TRY(set_consistency(w));
-    w->ts = node_table_timestamp(w->table->link->node, w->schema->id);
+    w->ts = node_table_timestamp(w->table->site->node, w->schema->id);
     if (ckey.len)
         BASE_TRY(vtabi_build_row_deletion(w));
     else
@@ -344,7 +344,7 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 
     /* The buffer is empty if the session has taken it. The next row then begins the run. */
     if (ckey.len && w->schema->clustering_count && !w->schema->options.cdc)
-        node_begin_deletion_run(w->table->link->session, base_buf_view(&w->writer->mutation));
+        node_begin_deletion_run(w->table->site->session, base_buf_view(&w->writer->mutation));
     return BASE_OK;
 }
 
@@ -353,13 +353,13 @@ static int delete_row(struct vtabi_write *w, sqlite3_value *key_argument)
 static bool extend_deletion_run(struct vtabi_table *table, sqlite3_value *key_argument)
 {
     struct base_buf *key = &table->writer->old_key;
-    if (!table->wrote || !table->link->session || table->hex_key_column < 0 ||
+    if (!table->wrote || !table->site->session || table->hex_key_column < 0 ||
         table->dropped_column_read)
         return false;
 
     base_buf_reset(key);
     return vtabi_value_decode_hex(key_argument, key) == BASE_OK &&
-           node_extend_deletion_run(table->link->session, table->binding->table,
+           node_extend_deletion_run(table->site->session, table->binding->table,
                                     base_buf_view(key));
 }
 
@@ -435,12 +435,12 @@ static int check_not_replaced(struct vtabi_write *w, struct base_slice key)
 /* Makes the write depend on every column of w->old. A standalone store does so for any row. */
 static int depend_on_old_row(struct vtabi_write *w)
 {
-    struct vtabi_link *link = w->table->link;
+    struct vtabi_site *site = w->table->site;
     BASE_ASSERT(w->old); /* README.md, invariant 2 */
     w->dependencies |= NODE_WRITE_WHOLE_ROW;
-    if (node_txn_get_protection(link->session, w->schema) != NODE_PROTECT_VALUES)
+    if (node_txn_get_protection(site->session, w->schema) != NODE_PROTECT_VALUES)
         return BASE_OK;
-    return node_txn_note_values(link->session, w->schema, &w->old->live, NULL, w->err);
+    return node_txn_note_values(site->session, w->schema, &w->old->live, NULL, w->err);
 }
 
 /* Executes an UPDATE that changes the primary key, by writing a complete new row and deleting the
@@ -545,7 +545,7 @@ static int update_old_row(struct vtabi_write *w, struct base_slice pkey, struct 
      * write even if nothing else changes. */
     const bool changes_scale = model_row_decode(w->old->live.row, &head) &&
                                !base_slice_equal(head.originals, base_buf_view(&b->originals));
-    if (changes_scale && !vtabi_link_can(w->table->link, VTABI_RESCALE_KEYS))
+    if (changes_scale && !vtabi_site_can(w->table->site, VTABI_RESCALE_KEYS))
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: Cassandra cannot change only the scale of a decimal key; assign "
                             "the key as it is stored",
@@ -580,7 +580,7 @@ static int update_after_read(struct vtabi_write *w, struct base_slice pkey, stru
     /* A vanished row is skipped, unless the write was to renew it or depends on the read. */
     if (rc == BASE_OK && found)
         rc = update_old_row(w, pkey, ckey);
-    else if (rc == BASE_OK && (w->has_ttl || w->table->link->probe_cmd.prefers_own_writes))
+    else if (rc == BASE_OK && (w->has_ttl || w->table->site->probe_cmd.prefers_own_writes))
         rc = base_err_set(w->err, BASE_E_CONFLICT,
                           "%s: a row was deleted or has expired since the statement read it; run "
                           "the statement again",
@@ -657,7 +657,7 @@ static int prepare_update_from(struct vtabi_write *w, struct base_slice key, boo
                             table->name);
     if (!table->in_update_from) {
         vtabi_key_set_clear(&table->updated_keys);
-        BASE_TRY(node_txn_savepoint(table->link->session, STATEMENT_SAVEPOINT, w->err));
+        BASE_TRY(node_txn_savepoint(table->site->session, STATEMENT_SAVEPOINT, w->err));
         table->in_update_from = true;
     }
     if (model_table_has_counters(w->schema) || assigns_key_column(w))
@@ -709,7 +709,7 @@ static void undo_update_from(const struct vtabi_write *w)
     const bool keeps_earlier_rows =
         w->sqlite_rc && (w->conflict == SQLITE_IGNORE || w->conflict == SQLITE_FAIL);
     if (w->table->in_update_from && !keeps_earlier_rows)
-        node_txn_rollback_to(w->table->link->session, STATEMENT_SAVEPOINT);
+        node_txn_rollback_to(w->table->site->session, STATEMENT_SAVEPOINT);
 }
 
 /* xUpdate. */
@@ -761,8 +761,8 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.writer->mutation);
-    if (table->link->defers_inserts)
-        table->link->has_nested_write |= !w.insert || !vtabi_table_classify_write(table).is_insert;
+    if (table->site->defers_inserts)
+        table->site->has_nested_write |= !w.insert || !vtabi_table_classify_write(table).is_insert;
 
     if (argc == 1)
         rc = delete_row(&w, argv[0]);
@@ -773,13 +773,13 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     if (rc == BASE_OK && w.insert && has_integer_key(&w))
         *rowid = (int64_t)base_get_be64(w.writer->pk.data);
 
-    table->link->has_updated = true;
+    table->site->has_updated = true;
     if (rc == BASE_OK)
         return SQLITE_OK;
 
     /* An earlier row whose key exists would have failed first. */
-    if (table->link->defers_inserts && !table->link->has_nested_write && rc != BASE_E_CONDITION &&
-        node_txn_has_duplicate(table->link->session))
+    if (table->site->defers_inserts && !table->site->has_nested_write && rc != BASE_E_CONDITION &&
+        node_txn_has_duplicate(table->site->session))
         rc = vtabi_refuse_duplicate_key(&w);
     int sqlite_rc = vtabi_report_status(vtab, rc, &err);
     return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
