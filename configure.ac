@@ -1,6 +1,6 @@
 dnl One configure for the library, the extension, the program, the tests and the benchmarks.
 AC_PREREQ([2.71])
-AC_INIT([ringlet], [0.8.0], [], [ringlet], [])
+AC_INIT([ringlet], [0.9.0], [], [ringlet], [])
 AC_CONFIG_SRCDIR([base/bytes.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIRS([m4])
