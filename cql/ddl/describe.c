@@ -3,7 +3,6 @@
 #include "cql/ddl/describe.h"
 #include "cql/cql.h"
 #include "cql/ddl/ddl_private.h"
-#include "cql/parse/parse.h"
 #include "model/schema/constraint.h"
 #include "model/schema/index_options.h"
 #include "model/schema/mask.h"

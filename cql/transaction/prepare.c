@@ -11,7 +11,6 @@
 #include "cql/transaction/transaction.h"
 #include "cql/transaction/transaction_private.h"
 #include "model/schema/table.h"
-#include "model/type/type.h"
 
 #include <stdio.h>
 

@@ -13,7 +13,6 @@
 #include "features/admin/render/render.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
-#include "node/cluster/service.h"
 #include "node/query/statements.h"
 
 /* Shared helpers. */

@@ -1,7 +1,6 @@
 /* The checkpoint command, whose steps `ringlet backup` and ringlet_backup() run on each node. */
 #include "features/admin/admin_private.h"
 #include "features/admin/monitor.h"
-#include "features/backup/backup.h"
 #include "node/client.h"
 
 static int end_checkpoint(struct admini_call *call, const char *id, bool is_backed_up)

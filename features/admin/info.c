@@ -7,9 +7,7 @@
 #include "features/admin/admin_private.h"
 #include "features/admin/monitor.h"
 #include "features/admin/render/render.h"
-#include "features/backup/backup.h"
 #include "lsm/lsm.h"
-#include "model/schema/schema.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
 

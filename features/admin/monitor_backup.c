@@ -7,7 +7,6 @@
 #include "base/scoped.h"
 #include "features/admin/monitor.h"
 #include "features/admin/render/render.h"
-#include "replication/replication.h"
 
 /* A point is late after two intervals and SLACK_S. */
 enum { SLACK_S = 40, INQUIRY_COUNT = 10, INQUIRY_TIMEOUT_MS = 1000, RESPONSE_SIZE_MAX = 16 << 20 };

@@ -25,7 +25,6 @@
 #include "node/backend/backends.h"
 #include "node/backend/segments.h"
 #include "node/backend/ticket.h"
-#include "node/checked/chunks.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/config/location.h"

@@ -18,7 +18,6 @@
 #include "node/backend/backends.h"
 #include "node/backend/remote_txn.h"
 #include "node/backend/segments.h"
-#include "node/checked/chunks.h"
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/session/outcome.h"

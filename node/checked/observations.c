@@ -1,7 +1,6 @@
 /* The commit's use of the record of reads (read_record.h). For each written partition, the commit
  * lists its observations: the ranges that were read there, and the digests of the written rows. It
  * removes them from the record once it has succeeded. read_record_private.h has the invariants. */
-#include "model/schema/schema.h"
 #include "model/type/key.h"
 #include "node/checked/read_record_private.h"
 #include "node/client.h"

@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
-#include "node/core/core.h"
 #include "node/os/reserve.h"
 
 #define MIB (INT64_C(1) << 20)

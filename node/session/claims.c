@@ -5,7 +5,6 @@
 #include "node/client.h"
 #include "node/cluster/service.h"
 #include "replication/metadata/client_reports.h"
-#include "replication/replication.h"
 
 static void report_on_loop(void *line, struct repl *repl)
 {

@@ -5,7 +5,6 @@
 #include <math.h>
 #include <unistd.h>
 
-#include "model/schema/schema.h"
 #include "node/backend/backend.h"
 #include "node/core/core.h"
 #include "node/core/sizes.h"

@@ -8,7 +8,6 @@
 #include "cql/auth/requirements.h"
 #include "cql/function/partition_key.h"
 #include "model/schema/schema.h"
-#include "node/client.h"
 #include "node/core/core.h"
 #include "node/system/system.h"
 

@@ -4,7 +4,6 @@
  * Every change leaves each member behind for a moment, so a lag counts only after LAG_GRACE_NS. A
  * node that has not been current once since it started gets no such allowance. */
 #include "base/health/degraded.h"
-#include "model/schema/change.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/metadata_private.h"
 

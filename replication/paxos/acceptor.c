@@ -37,7 +37,6 @@
 #include "model/database/messages.h"
 #include "replication/gossip/rollback.h"
 #include "replication/paxos/acceptor_private.h"
-#include "replication/paxos/standing.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

@@ -17,7 +17,6 @@
 #include "replication/read/survey.h"
 
 #include "model/type/key.h"
-#include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "ring/members.h"
 

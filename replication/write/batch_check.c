@@ -8,7 +8,6 @@
 
 #include "model/schema/schema.h"
 #include "replication/core/space.h"
-#include "replication/write/write.h"
 #include "replication/write/write_private.h"
 
 struct check {

@@ -16,7 +16,6 @@
  *     endpoint therefore suffices. */
 #include "base/clock.h"
 #include "model/row/mutation.h"
-#include "replication/gossip/gossip.h"
 #include "replication/replication.h"
 #include "replication/write/write_private.h"
 #include "ring/members.h"

@@ -3,7 +3,6 @@
 #include "node/relay/relay.h"
 
 #include "base/checksum.h"
-#include "features/auth/auth.h"
 #include "model/schema/schema.h"
 #include "node/client.h"
 #include "server/native/native_private.h"

@@ -12,7 +12,6 @@
 #include "base/consistency.h"
 #include "base/scoped.h"
 #include "features/admin/admin.h"
-#include "features/backup/backup.h"
 #include "model/row/multicell.h"
 #include "node/session/estimates.h"
 #include "server/server.h"

@@ -4,7 +4,6 @@
  * such as OR IGNORE applies to those errors, and to no others. */
 #include "vtab/write/write.h"
 
-#include "model/schema/sql_definition.h"
 #include "vtab/connection/txn.h"
 
 /* Marks the error as a constraint violation. `sqlite_rc` is SQLITE_CONSTRAINT or one of its
