@@ -54,9 +54,8 @@ int cql_check_partition_owner(const struct model_table *table, const struct mode
 {
     BASE_ASSERT(cql_permission_of_column(table, column));
     struct base_slice value;
-    struct base_buf key, text;
-    base_buf_init(&key, MODEL_PKEY_LEN_MAX);
-    base_buf_init(&text, MODEL_PKEY_LEN_MAX);
+    BASE_AUTO_BUF(key, MODEL_PKEY_LEN_MAX);
+    BASE_AUTO_BUF(text, MODEL_PKEY_LEN_MAX);
 
     int rc = model_pkey_get_value(pkey, table->partition_key_count, column->position, &key, &value,
                                   NULL);
@@ -68,8 +67,6 @@ int cql_check_partition_owner(const struct model_table *table, const struct mode
     /* An empty value has no name, although its text is not empty for some types. */
     const bool is_owner =
         rc == BASE_OK && value.len && base_slice_equal(base_buf_view(&text), role);
-    base_buf_fini(&key);
-    base_buf_fini(&text);
     return is_owner ? BASE_OK : rc == BASE_E_NOMEM ? rc : BASE_E_UNAUTHORIZED;
 }
 

@@ -5,12 +5,10 @@
 
 const char *cqli_format_type(const struct model_type *type, char text[CQLI_TYPE_TEXT_SIZE])
 {
-    struct base_buf buf;
-    base_buf_init(&buf, 1 << 16);
+    BASE_AUTO_BUF(buf, 1 << 16);
     text[0] = 0;
     if (model_type_print(type, &buf) == BASE_OK)
         snprintf(text, CQLI_TYPE_TEXT_SIZE, "%.*s", (int)buf.len, (const char *)buf.data);
-    base_buf_fini(&buf);
     return text;
 }
 

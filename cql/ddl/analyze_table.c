@@ -643,16 +643,13 @@ static int alter_column_attribute(struct cqli_analysis *a, struct draft *draft)
 static int detect_unchanged(struct cqli_analysis *a, const struct model_table *old, bool *same)
 {
     struct model_change was = a->out->change;
-    struct base_buf before, after;
-    base_buf_init(&before, SIZE_MAX / 4);
-    base_buf_init(&after, SIZE_MAX / 4);
+    BASE_AUTO_BUF(before, SIZE_MAX / 4);
+    BASE_AUTO_BUF(after, SIZE_MAX / 4);
     was.table_new = old;
     int rc = model_change_encode(&was, &before);
     if (rc == BASE_OK)
         rc = model_change_encode(&a->out->change, &after);
     *same = rc == BASE_OK && base_slice_equal(base_buf_view(&before), base_buf_view(&after));
-    base_buf_fini(&before);
-    base_buf_fini(&after);
     return rc == BASE_OK ? BASE_OK : cqli_no_memory(a);
 }
 

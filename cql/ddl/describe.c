@@ -179,14 +179,12 @@ static void put_column(struct base_buf *out, struct base_slice name, const struc
 
 static void put_check(struct base_buf *out, const struct model_column *column)
 {
-    struct base_buf name;
     if (!column->check.len)
         return;
-    base_buf_init(&name, 2 * column->name.len + 2);
+    BASE_AUTO_BUF(name, 2 * column->name.len + 2);
     base_buf_record(out, cql_put_identifier(column->name, &name));
     base_buf_add_str(out, " CHECK ");
     model_check_print(column, base_buf_view(&name), out);
-    base_buf_fini(&name);
 }
 
 static void put_literal(struct base_buf *out, const struct model_type *type,
@@ -494,7 +492,6 @@ int cql_describe_table(const struct model_table *table, struct base_buf *out)
 static void put_literal(struct base_buf *out, const struct model_type *type,
                         struct base_slice value)
 {
-    struct base_buf text;
     bool is_scalar = model_type_scalar(type->kind);
     if (value.len == 0 && is_scalar && !model_type_is_string(type)) {
         base_buf_add_str(out, "blob_as_"); /* The empty value of other types has no literal. */
@@ -502,13 +499,12 @@ static void put_literal(struct base_buf *out, const struct model_type *type,
         base_buf_add_str(out, "(0x)");
         return;
     }
-    base_buf_init(&text, out->len_max);
+    BASE_AUTO_BUF(text, out->len_max);
     base_buf_record(out, model_value_to_text(type, value, &text, NULL));
     if (is_scalar && model_type_traits[type->kind]->literals & MODEL_LITERAL_STRING)
         put_string(out, base_buf_view(&text));
     else
         base_buf_add_slice(out, base_buf_view(&text));
-    base_buf_fini(&text);
 }
 
 /* Writes the sequence of values of an IN or multi-column relation on `width` columns. */

@@ -79,11 +79,9 @@ int cqli_value_check_and_normalize(struct base_arena *arena, const struct model_
         return BASE_OK;
     }
 
-    struct base_buf buf;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
-    int rc = model_value_normalize(type, bytes, &buf, err);
-    if (rc == BASE_OK && base_arena_copy(arena, base_buf_view(&buf), out) != BASE_OK)
-        rc = base_err_no_memory(err, NULL);
-    base_buf_fini(&buf);
-    return rc;
+    BASE_AUTO_BUF(buf, CQLI_VALUE_LEN_MAX);
+    BASE_TRY(model_value_normalize(type, bytes, &buf, err));
+    if (base_arena_copy(arena, base_buf_view(&buf), out) != BASE_OK)
+        return base_err_no_memory(err, NULL);
+    return BASE_OK;
 }

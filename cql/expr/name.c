@@ -169,24 +169,20 @@ static int put_term(const struct cql_term *term, struct cqli_prepare *column, st
 
 const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TEXT_SIZE])
 {
-    struct base_buf buf;
-    base_buf_init(&buf, CQL_TEXT_LEN_MAX * 4u);
+    BASE_AUTO_BUF(buf, CQL_TEXT_LEN_MAX * 4u);
     text[0] = 0;
     if (put_term(term, NULL, &buf) == BASE_OK)
         snprintf(text, CQLI_TERM_TEXT_SIZE, "%.*s", (int)buf.len, (const char *)buf.data);
-    base_buf_fini(&buf);
     return text;
 }
 
 int cqli_term_name(struct cqli_prepare *p, const struct cql_term *term, bool as_column,
                    struct base_slice *out)
 {
-    struct base_buf buf;
-    base_buf_init(&buf, CQL_TEXT_LEN_MAX * 4u);
+    BASE_AUTO_BUF(buf, CQL_TEXT_LEN_MAX * 4u);
     int rc = put_term(term, as_column ? p : NULL, &buf);
     if (rc == BASE_OK)
         rc = base_arena_copy(p->arena, base_buf_view(&buf), out);
-    base_buf_fini(&buf);
     return rc == BASE_OK ? rc : cqli_prepare_no_memory(p);
 }
 

@@ -49,13 +49,12 @@ static const uint8_t zero[5]; /* 0 as a serialized decimal */
 static int add_arbitrary_precision(struct cqli_accumulator *a, struct base_slice value,
                                    struct base_err *err)
 {
-    struct base_buf sum;
     if (!a->has_value && a->type->kind == MODEL_TYPE_VARINT)
         return retain_value(a, value, err);
     if (!a->has_value) /* start from 0 so the exponent is never positive: 1E+3 becomes 1000 */
         BASE_TRY(retain_value(a, base_slice(zero, sizeof zero), err));
 
-    base_buf_init(&sum, CQLI_VALUE_LEN_MAX);
+    BASE_AUTO_BUF(sum, CQLI_VALUE_LEN_MAX);
     int rc = a->type->kind == MODEL_TYPE_VARINT
                  ? model_varint_arith(MODEL_ADD, base_buf_view(&a->value), value, &sum)
                  : model_decimal_arith(MODEL_ADD, base_buf_view(&a->value), value, &sum);
@@ -66,7 +65,6 @@ static int add_arbitrary_precision(struct cqli_accumulator *a, struct base_slice
         rc = base_err_set(err, BASE_E_INVALID, "the sum has too many digits");
     else
         rc = base_err_set(err, rc, "%s", base_err_describe(rc));
-    base_buf_fini(&sum);
     return rc;
 }
 

@@ -43,14 +43,12 @@ static int cast_to_text(const struct model_type *from, struct base_slice value,
 /* Appends the low bits of a decimal's integer part. */
 static int put_decimal_bits(struct base_slice value, enum model_type_kind to, struct base_buf *out)
 {
-    struct base_buf integer;
-    base_buf_init(&integer, CQLI_VALUE_LEN_MAX);
+    BASE_AUTO_BUF(integer, CQLI_VALUE_LEN_MAX);
     int rc = model_decimal_to_varint(value, &integer);
     if (rc == BASE_OK)
         rc = cqli_number_put_i64(to, model_varint_to_i64(base_buf_view(&integer)), out);
     else if (rc == BASE_E_LIMIT) /* a huge power of ten has zeros in all its low bits */
         rc = cqli_number_put_i64(to, 0, out);
-    base_buf_fini(&integer);
     return rc;
 }
 

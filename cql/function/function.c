@@ -161,9 +161,8 @@ int cqli_check_arguments(struct cqli_scope *scope, const char *name, const struc
 static int report_overload_error(struct cqli_scope *scope, const struct cql_term *call,
                                  const struct cqli_receiver *to, bool ambiguous)
 {
-    struct base_buf known;
     size_t table = 0, at = 0;
-    base_buf_init(&known, 1 << 20);
+    BASE_AUTO_BUF(known, 1 << 20);
 
     for (const struct cqli_function *f; (f = next_signature(call->name.name, &table, &at));) {
         enum cqli_match match = CQLI_MATCH_WEAK;
@@ -180,7 +179,6 @@ static int report_overload_error(struct cqli_scope *scope, const struct cql_term
                            : "Invalid call to function %.*s, none of its type signatures match "
                              "(known type signatures: %.*s)",
                  BASE_SLICE_ARG(call->name.name), (int)known.len, (const char *)known.data);
-    base_buf_fini(&known);
     return BASE_E_INVALID;
 }
 

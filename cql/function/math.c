@@ -67,21 +67,15 @@ static int put_decimal(int op, struct base_slice value, struct base_buf *out)
 
 static int put_varint(int op, struct base_slice value, struct base_buf *out)
 {
-    struct base_buf decimal, result;
     if (op == ABS)
         return model_varint_abs(value, out);
     if (op == ROUND)
         return base_buf_put_slice(out, value);
-    base_buf_init(&decimal, CQLI_VALUE_LEN_MAX);
-    base_buf_init(&result, CQLI_VALUE_LEN_MAX);
-    int rc = model_decimal_from_varint(value, &decimal);
-    if (rc == BASE_OK)
-        rc = model_decimal_apply(decimal_function(op), base_buf_view(&decimal), &result);
-    if (rc == BASE_OK)
-        rc = model_decimal_to_varint(base_buf_view(&result), out);
-    base_buf_fini(&decimal);
-    base_buf_fini(&result);
-    return rc;
+    BASE_AUTO_BUF(decimal, CQLI_VALUE_LEN_MAX);
+    BASE_AUTO_BUF(result, CQLI_VALUE_LEN_MAX);
+    BASE_TRY(model_decimal_from_varint(value, &decimal));
+    BASE_TRY(model_decimal_apply(decimal_function(op), base_buf_view(&decimal), &result));
+    return model_decimal_to_varint(base_buf_view(&result), out);
 }
 
 static int run(const struct cqli_expr *call, const struct cql_value *args, struct cqli_eval *eval,

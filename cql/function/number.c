@@ -74,18 +74,15 @@ int cqli_number_from_exact(const struct model_type *type, struct base_slice valu
                            enum model_type_kind to, struct base_buf *out)
 {
     const struct model_type *target = model_type_scalar(to);
-    struct base_buf text;
-    base_buf_init(&text, CQLI_VALUE_LEN_MAX);
-    int rc = model_value_to_text(type, value, &text, NULL);
-    if (rc == BASE_OK) {
-        const bool negative = text.len && text.data[0] == '-';
-        truncate_mantissa(&text);
-        rc = model_scalar_from_text(target, base_buf_view(&text), out);
-        if (rc == BASE_E_INVALID) /* out of range for the target type */
-            rc = to == MODEL_TYPE_DOUBLE ? model_double_put(negative ? -HUGE_VAL : HUGE_VAL, out)
-                                         : model_float_put(negative ? -HUGE_VALF : HUGE_VALF, out);
-    }
-    base_buf_fini(&text);
+    BASE_AUTO_BUF(text, CQLI_VALUE_LEN_MAX);
+    BASE_TRY(model_value_to_text(type, value, &text, NULL));
+
+    const bool negative = text.len && text.data[0] == '-';
+    truncate_mantissa(&text);
+    int rc = model_scalar_from_text(target, base_buf_view(&text), out);
+    if (rc == BASE_E_INVALID) /* out of range for the target type */
+        rc = to == MODEL_TYPE_DOUBLE ? model_double_put(negative ? -HUGE_VAL : HUGE_VAL, out)
+                                     : model_float_put(negative ? -HUGE_VALF : HUGE_VALF, out);
     return rc;
 }
 

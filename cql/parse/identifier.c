@@ -24,16 +24,13 @@ int cql_put_identifier(struct base_slice name, struct base_buf *out)
 int cqli_undefined_column_error(struct base_err *err, const struct model_table *table,
                                 struct base_slice name)
 {
-    struct base_buf text;
-    base_buf_init(&text, 4096);
+    BASE_AUTO_BUF(text, 4096);
     bool is_complete = cql_put_identifier(name, &text) == BASE_OK &&
                        base_buf_put_slice(&text, BASE_SLICE_LIT(" in table ")) == BASE_OK &&
                        cql_put_identifier(table->keyspace, &text) == BASE_OK &&
                        base_buf_put_u8(&text, '.') == BASE_OK &&
                        cql_put_identifier(table->name, &text) == BASE_OK;
     (void)is_complete; /* If the buffer cannot grow, the message is truncated. */
-    int rc = base_err_set(err, BASE_E_INVALID, "Undefined column name %.*s", (int)text.len,
-                          (const char *)text.data);
-    base_buf_fini(&text);
-    return rc;
+    return base_err_set(err, BASE_E_INVALID, "Undefined column name %.*s", (int)text.len,
+                        (const char *)text.data);
 }

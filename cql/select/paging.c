@@ -54,8 +54,7 @@ static bool is_valid_ckey(struct base_slice ckey, const struct model_table *tabl
     struct base_reader in = base_reader(ckey);
     uint8_t position = 0;
     bool empty, ok = ckey.len <= MODEL_CKEY_LEN_MAX;
-    struct base_buf value;
-    base_buf_init(&value, MODEL_CKEY_LEN_MAX * 4);
+    BASE_AUTO_BUF(value, MODEL_CKEY_LEN_MAX * 4);
     for (size_t i = 0; ok && i < table->clustering_count; i++) {
         const struct model_column *column = &table->columns[table->partition_key_count + i];
         base_buf_reset(&value);
@@ -63,7 +62,6 @@ static bool is_valid_ckey(struct base_slice ckey, const struct model_table *tabl
                             NULL) == BASE_OK &&
              position == 0;
     }
-    base_buf_fini(&value);
     return ok && base_get_u8(&in, &position) && position == MODEL_KEY_AT &&
            base_reader_left(&in) == 0;
 }

@@ -131,14 +131,11 @@ int cql_put_prepared(struct base_buf *buf, uint8_t version, const struct cql_pre
 int cql_metadata_id(const struct cql_column_spec *columns, size_t count,
                     uint8_t out[BASE_DIGEST_LEN])
 {
-    struct base_buf buf;
-    base_buf_init(&buf, 64u << 20);
+    BASE_AUTO_BUF(buf, 64u << 20);
     put_columns(&buf, CQL_WIRE_VERSION_MAX, columns, count, false);
-    int rc = base_buf_end(&buf);
-    if (rc == BASE_OK)
-        base_digest(buf.data, buf.len, out);
-    base_buf_fini(&buf);
-    return rc;
+    BASE_TRY(base_buf_end(&buf));
+    base_digest(buf.data, buf.len, out);
+    return BASE_OK;
 }
 
 /* Decoding. */

@@ -261,10 +261,7 @@ static const struct base_slice *get_wanted(const struct authi_directory_read *re
 
 bool authi_directory_read_includes(const struct authi_directory_read *read, struct base_slice name)
 {
-    for (size_t i = 0; i < count_wanted(read); i++)
-        if (base_slice_equal(get_wanted(read)[i], name))
-            return true;
-    return false;
+    return base_slices_contain(get_wanted(read), count_wanted(read), name);
 }
 
 /* Schedules a role to be read. `name` must stay valid until the read ends. */

@@ -149,13 +149,11 @@ static bool accepts_null(enum model_condition_op op)
 static int check_path(const struct model_condition *c, const struct model_type *type,
                       struct base_err *err)
 {
-    struct base_buf scratch;
     struct base_slice key;
     if (c->element != MODEL_CONDITION_PATH || type->kind != MODEL_TYPE_MAP)
         return BASE_OK;
-    base_buf_init(&scratch, MODEL_PATH_LEN_MAX);
+    BASE_AUTO_BUF(scratch, MODEL_PATH_LEN_MAX);
     int rc = model_path_get(type, &(struct model_cell){.path = c->path}, &scratch, &key, err);
-    base_buf_fini(&scratch);
     return rc == BASE_E_CORRUPT ? BASE_E_INVALID : rc;
 }
 

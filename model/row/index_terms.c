@@ -225,19 +225,17 @@ int model_index_check_row(const struct model_table *table, struct base_slice enc
 {
     struct model_row row;
     struct model_cell cell;
-    struct base_buf scratch;
     int rc = BASE_OK, more = 0;
     if (table->index_count == 0 || !encoded.len ||
         (encoded.len < MODEL_KEY_LEN_MAX / 2 && !model_table_has_vector_index(table)))
         return BASE_OK;
     if (!model_row_decode(encoded, &row))
         return base_err_set(err, BASE_E_CORRUPT, "corrupt row");
-    base_buf_init(&scratch, SCRATCH_LEN_MAX);
+    BASE_AUTO_BUF(scratch, SCRATCH_LEN_MAX);
     struct model_cells it = model_cells_begin(&row);
     while (rc == BASE_OK && (more = model_cells_next(&it, &cell)) > 0)
         if (model_cell_is_live(&cell))
             rc = check_cell(table, &cell, &scratch, err);
-    base_buf_fini(&scratch);
     return more < 0 ? base_err_set(err, BASE_E_CORRUPT, "corrupt row") : rc;
 }
 
@@ -271,15 +269,11 @@ static int put_component(const struct model_type *type, struct base_slice value,
 /* Like put_component(), but applies the index's analysis first. */
 static int put_analyzed(const struct index_def *e, struct base_slice value, struct base_buf *out)
 {
-    struct base_buf analyzed;
     if (!e->analysis)
         return put_component(e->term_type, value, out);
-    base_buf_init(&analyzed, SIZE_MAX);
-    int rc = model_analyze_text(e->analysis, value, &analyzed);
-    if (rc == BASE_OK)
-        rc = put_component(e->term_type, base_buf_view(&analyzed), out);
-    base_buf_fini(&analyzed);
-    return rc;
+    BASE_AUTO_BUF(analyzed, SIZE_MAX);
+    BASE_TRY(model_analyze_text(e->analysis, value, &analyzed));
+    return put_component(e->term_type, base_buf_view(&analyzed), out);
 }
 
 static struct base_slice truncate_term(struct base_slice term)
@@ -322,17 +316,15 @@ static int emit_value(const struct model_index_emit *emit, size_t index, const s
 static int emit_path(const struct model_index_emit *emit, size_t index, const struct index_def *e,
                      const struct model_cell *cell)
 {
-    struct base_buf decoded;
     struct base_slice element;
     if (!e->analysis)
         return emit->fn(emit->ctx, index, truncate_term(cell->path));
-    base_buf_init(&decoded, SCRATCH_LEN_MAX);
+    BASE_AUTO_BUF(decoded, SCRATCH_LEN_MAX);
     int rc = model_path_get(e->type, cell, &decoded, &element, NULL);
     if (rc == BASE_OK)
         rc = emit_value(emit, index, e, element);
     else if (rc != BASE_E_NOMEM) /* the path is corrupt, so no filter can match it */
         rc = BASE_OK;
-    base_buf_fini(&decoded);
     return rc;
 }
 

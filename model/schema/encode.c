@@ -291,8 +291,7 @@ static void put_keyspace_options(struct base_buf *out, const struct model_keyspa
 
 static void put_parts(struct base_buf *out, const struct model_change *change)
 {
-    struct base_buf part;
-    base_buf_init(&part, SIZE_MAX / 2);
+    BASE_AUTO_BUF(part, SIZE_MAX / 2);
     if (change->part_count > MODEL_CHANGE_PARTS_MAX)
         base_buf_record(out, BASE_E_LIMIT);
     base_buf_add_varint(out, change->part_count);
@@ -301,7 +300,6 @@ static void put_parts(struct base_buf *out, const struct model_change *change)
         base_buf_record(out, model_change_encode(&change->parts[i], &part));
         base_buf_add_bytes(out, base_buf_view(&part));
     }
-    base_buf_fini(&part);
 }
 
 int model_change_encode(const struct model_change *change, struct base_buf *out)

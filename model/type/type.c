@@ -154,13 +154,11 @@ int model_type_print_in_schema(const struct model_type *type, struct base_buf *o
 
 const char *modeli_format_type(const struct model_type *type, char *text, size_t size)
 {
-    struct base_buf buf;
-    base_buf_init(&buf, 4096);
+    BASE_AUTO_BUF(buf, 4096);
     if (model_type_print(type, &buf) != BASE_OK)
         snprintf(text, size, "%s", model_type_traits[type->kind]->name);
     else
         snprintf(text, size, "%.*s", BASE_SLICE_ARG(base_buf_view(&buf)));
-    base_buf_fini(&buf);
     return text;
 }
 

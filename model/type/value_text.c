@@ -45,14 +45,13 @@ static int scalar_from_cql(const struct model_type *type, struct base_slice text
 static int read_field(const struct model_type *tuple, const struct model_type *type,
                       struct base_slice text, struct base_buf *out)
 {
-    struct base_buf plain, value;
     if (base_slice_equal(text, BASE_SLICE_LIT("@")))
         return model_element_put(tuple, type, (struct base_slice){0}, true, out);
     if (!model_type_is_scalar(type) && type->kind != MODEL_TYPE_TUPLE)
         return BASE_E_INVALID;
 
-    base_buf_init(&plain, text.len + 2);
-    base_buf_init(&value, out->len_max);
+    BASE_AUTO_BUF(plain, text.len + 2);
+    BASE_AUTO_BUF(value, out->len_max);
     if (modeli_is_blob(type))
         base_buf_add_str(&plain, "0x");
     /* Remove the backslashes that escape colons and @. */
@@ -63,15 +62,9 @@ static int read_field(const struct model_type *tuple, const struct model_type *t
         base_buf_add_u8(&plain, text.data[i]);
     }
 
-    int rc = base_buf_end(&plain);
-    if (rc == BASE_OK)
-        rc = model_scalar_from_text(type, base_buf_view(&plain), &value);
-    if (rc == BASE_OK)
-        rc = model_element_put(tuple, type, base_buf_view(&value), false, out);
-
-    base_buf_fini(&plain);
-    base_buf_fini(&value);
-    return rc;
+    BASE_TRY(base_buf_end(&plain));
+    BASE_TRY(model_scalar_from_text(type, base_buf_view(&plain), &value));
+    return model_element_put(tuple, type, base_buf_view(&value), false, out);
 }
 
 /* Parses colon-separated tuple fields. Trailing fields missing from the text are omitted from the
@@ -176,26 +169,18 @@ static int put_key(const struct model_type *type, struct base_slice value, enum 
 {
     if (model_type_is_scalar(type))
         return put_json_scalar(type, value, style, true, out);
-    struct base_buf json;
-    base_buf_init(&json, out->len_max);
-    int rc = put_elements(type, value, style, &json);
-    if (rc == BASE_OK)
-        rc = base_json_put_string(out, base_buf_view(&json));
-    base_buf_fini(&json);
-    return rc;
+    BASE_AUTO_BUF(json, out->len_max);
+    BASE_TRY(put_elements(type, value, style, &json));
+    return base_json_put_string(out, base_buf_view(&json));
 }
 
 int model_put_json_name(struct base_slice name, struct base_buf *out)
 {
     if (!modeli_has_upper(name))
         return base_json_put_string(out, name);
-    struct base_buf quoted;
-    base_buf_init(&quoted, name.len + 3);
-    int rc = base_buf_printf(&quoted, "\"%.*s\"", BASE_SLICE_ARG(name));
-    if (rc == BASE_OK)
-        rc = base_json_put_string(out, base_buf_view(&quoted));
-    base_buf_fini(&quoted);
-    return rc;
+    BASE_AUTO_BUF(quoted, name.len + 3);
+    BASE_TRY(base_buf_printf(&quoted, "\"%.*s\"", BASE_SLICE_ARG(name)));
+    return base_json_put_string(out, base_buf_view(&quoted));
 }
 
 /* Returns true if element `i` of a value in a result may be null. Stored collections have no null

@@ -403,13 +403,9 @@ static int put_mutation(struct change *c, const struct place *at, struct base_sl
 static int put_row(struct change *c, const struct place *at, const struct model_cell *place,
                    bool full_row)
 {
-    struct base_buf row;
-    base_buf_init(&row, c->writer->out->len_max);
-    int rc = put_view_row(c, at, place, full_row, &row);
-    if (rc == BASE_OK)
-        rc = put_mutation(c, at, base_buf_view(&row));
-    base_buf_fini(&row);
-    return rc;
+    BASE_AUTO_BUF(row, c->writer->out->len_max);
+    BASE_TRY(put_view_row(c, at, place, full_row, &row));
+    return put_mutation(c, at, base_buf_view(&row));
 }
 
 /* Views with a moving column. */

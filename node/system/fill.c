@@ -288,15 +288,11 @@ void nodei_fill_finish_row(struct nodei_fill *fill)
 
 bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_slice value)
 {
-    struct base_buf pk, pkey;
     if (!fill->cmd->pkey.len || fill->table->partition_key_count != 1)
         return true;
-    base_buf_init(&pk, MODEL_KEY_LEN_MAX);
-    base_buf_init(&pkey, MODEL_PKEY_LEN_MAX);
-    bool wants = model_pk_compose(&value, 1, &pk, NULL) != BASE_OK ||
-                 model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
-                 base_slice_equal(base_buf_view(&pkey), fill->cmd->pkey);
-    base_buf_fini(&pk);
-    base_buf_fini(&pkey);
-    return wants;
+    BASE_AUTO_BUF(pk, MODEL_KEY_LEN_MAX);
+    BASE_AUTO_BUF(pkey, MODEL_PKEY_LEN_MAX);
+    return model_pk_compose(&value, 1, &pk, NULL) != BASE_OK ||
+           model_pkey_put(base_buf_view(&pk), &pkey) != BASE_OK ||
+           base_slice_equal(base_buf_view(&pkey), fill->cmd->pkey);
 }

@@ -48,11 +48,10 @@ static bool has_frame_microseconds(const struct model_table *table,
     const struct base_slice json = model_table_get_arrow_types(table);
     struct base_json_walk walk;
     bool has_more, is_found = false;
-    struct base_buf key;
     if (!json.len || json.data[0] != '{')
         return false;
 
-    base_buf_init(&key, json.len);
+    BASE_AUTO_BUF(key, json.len);
     base_json_walk_begin(&walk, json);
     while (!is_found && base_json_walk_next(&walk, &has_more, NULL) == BASE_OK && has_more) {
         const char *type = walk.value.len > 5 ? (const char *)walk.value.data : "[\"\"] ";
@@ -63,7 +62,6 @@ static bool has_frame_microseconds(const struct model_table *table,
                    is_key_of(table, column, base_buf_view(&key));
     }
 
-    base_buf_fini(&key);
     return is_found;
 }
 
