@@ -283,8 +283,8 @@ static bool is_unchecked(const struct repl *repl, int member)
     return !repli_is_self(repl, host_id) && !(peer && peer->is_checked);
 }
 
-/* Returns whether this node and its unchecked or lost co-replicas are a majority of `set`, or of its
- * members in `dc` unless that is NULL. No checked member need then have seen this node's vote. */
+/* Returns whether this node and its unchecked or lost co-replicas are a majority of `set`, or of
+ * its members in `dc` unless that is NULL. No checked member need then have seen its vote. */
 static bool is_unchecked_majority(const struct repl *repl, const struct ring_set *set,
                                   const struct base_slice *dc)
 {

@@ -177,8 +177,8 @@ static int admit_command(struct repl *repl, struct repli_replica_read *r)
     if (BASE_UNLIKELY(repli_rollback_is_checking(repl)) && r->verb == REPL_VERB_READ)
         return base_err_set(&r->err, BASE_E_BUSY, "this replica is still starting");
 
-    /* Safeguard NO_WAIT_FOR_CHECK: A source serves no copy before it has asked the members that could
-     * prove its rollback. A later detection would not make the new replica copy again. */
+    /* Safeguard NO_WAIT_FOR_CHECK: A source serves no copy before it has asked the members that
+     * could prove its rollback. A later detection would not make the new replica copy again. */
     if (r->verb == REPL_VERB_COPY && !model_keyspace_is_diagnostic(table->keyspace))
         BASE_TRY(repli_rollback_check_source(repl, &r->err));
 
