@@ -53,10 +53,9 @@ static int send_command(const struct cli_options *options, const char *name, int
     struct base_buf url;
     base_buf_init_in_arena(&url, &arena, 65536);
     base_buf_record(&url, cli_put_url(options, &url));
-    int rc = net_api_join_arguments((const char *const *)argv, (size_t)argc, &arena,
-                                    &command.arguments, err);
-    if (rc == BASE_OK)
-        rc = net_api_put_path(&url, &command, err);
+    BASE_TRY(net_api_join_arguments((const char *const *)argv, (size_t)argc, &arena,
+                                    &command.arguments, err));
+    BASE_TRY(net_api_put_path(&url, &command, err));
 
     /* --timeout replaces the usual limit. */
     const struct cli_request request = {
@@ -65,9 +64,7 @@ static int send_command(const struct cli_options *options, const char *name, int
         .timeout_ms =
             net_api_get_timeout_ms((token && !admin_shows_keys(name)) || options->timeout_s),
         .name = name};
-    if (rc == BASE_OK)
-        rc = cli_send_request(options, &request, json, err);
-    return rc;
+    return cli_send_request(options, &request, json, err);
 }
 
 /* Returns true if the node's port accepts no connection. */
@@ -100,13 +97,12 @@ static int send_as_role(const struct cli_options *options, const char *name, int
     char token[NET_SECRET_LEN_MAX + 1];
     BASE_AUTO_WIPE(token);
     BASE_AUTO_BUF(url, 400);
-    int rc = cli_put_url(options, &url) == BASE_OK && base_buf_put_u8(&url, 0) == BASE_OK
-                 ? cli_log_in(options, (const char *)url.data, token, err)
-                 : base_err_set(err, BASE_E_LIMIT, "the host name is too long");
-    if (rc == BASE_OK) {
-        rc = send_command(options, name, argc, argv, token, json, err);
-        cli_log_out(options, (const char *)url.data, token);
-    }
+    if (cli_put_url(options, &url) != BASE_OK || base_buf_put_u8(&url, 0) != BASE_OK)
+        return base_err_set(err, BASE_E_LIMIT, "the host name is too long");
+
+    BASE_TRY(cli_log_in(options, (const char *)url.data, token, err));
+    const int rc = send_command(options, name, argc, argv, token, json, err);
+    cli_log_out(options, (const char *)url.data, token);
     return rc;
 }
 

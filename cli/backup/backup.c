@@ -290,25 +290,24 @@ static int list_backups(struct request *r, struct base_err *err)
     struct backup_summary *all;
     size_t count, bad_count = 0;
 
-    int rc = backup_list(r->job.dest, &arena, &all, &count, err);
-    if (rc == BASE_OK)
-        rc = backup_count_points(r->job.dest, all, count, err);
-    if (rc == BASE_OK) {
-        base_json_open_array(json, "backups");
-        for (size_t i = 0; i < count; i++) {
-            base_json_open_object(json, NULL);
-            put_summary(json, &all[i]);
-            base_json_close_object(json);
-            bad_count += all[i].error != NULL;
-        }
-        base_json_close_array(json);
-        if (!r->job.options->json)
-            print_table(all, count);
+    BASE_TRY(backup_list(r->job.dest, &arena, &all, &count, err));
+    BASE_TRY(backup_count_points(r->job.dest, all, count, err));
+
+    base_json_open_array(json, "backups");
+    for (size_t i = 0; i < count; i++) {
+        base_json_open_object(json, NULL);
+        put_summary(json, &all[i]);
+        base_json_close_object(json);
+        bad_count += all[i].error != NULL;
     }
+    base_json_close_array(json);
+    if (!r->job.options->json)
+        print_table(all, count);
 
     if (bad_count > 0)
-        rc = base_err_set(err, BASE_E_CORRUPT, "unusable manifests: %zu of %zu", bad_count, count);
-    return rc;
+        return base_err_set(err, BASE_E_CORRUPT, "unusable manifests: %zu of %zu", bad_count,
+                            count);
+    return BASE_OK;
 }
 
 static void report_problem(void *ctx, const char *id, const char *text)

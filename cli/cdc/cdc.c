@@ -47,15 +47,9 @@ static int open_cluster(struct job *job, struct base_err *err)
         .location = &location,
         .credentials = {.secret_file = cli_get_client_secret_file(job->options),
                         .uses_environment = true}};
-    struct base_buf url;
-    base_buf_init(&url, PATH_MAX);
-    int rc = cli_put_client_url(job->options, &url);
-    if (rc != BASE_OK)
-        base_err_explain(err, rc, "build the node's URL");
-    else
-        rc = node_location_parse_with_keyspace(base_buf_view(&url), &location, keyspace, err);
-    base_buf_fini(&url);
-    BASE_TRY(rc);
+    BASE_AUTO_BUF(url, PATH_MAX);
+    BASE_TRY(base_err_explain(err, cli_put_client_url(job->options, &url), "build the node's URL"));
+    BASE_TRY(node_location_parse_with_keyspace(base_buf_view(&url), &location, keyspace, err));
 
     /* $RINGLET_SECRET_FILE holds a cluster secret, which must not be sent as a password. */
     if (location.protocol == NODE_PROTOCOL_NATIVE && !job->options->has_secret_file_argument)

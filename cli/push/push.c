@@ -239,13 +239,11 @@ static int print_status(void *job, const struct push_status *s)
 static int print_reject(void *job, const struct push_reject *reject)
 {
     BASE_AUTO_BUF(key, LINE_LEN_MAX);
-    int rc = push_put_reject_key(reject, &key);
+    BASE_TRY(push_put_reject_key(reject, &key));
 
     const struct member members[] = {{"rejected_key", 0, base_buf_view(&key)},
                                      {"reason", 0, as_text(reject->reason)}};
-    if (rc == BASE_OK)
-        rc = print_record(job, push_get_sql_name(reject->table), members, BASE_COUNT(members));
-    return rc;
+    return print_record(job, push_get_sql_name(reject->table), members, BASE_COUNT(members));
 }
 
 static int show_status(struct job *job, struct base_err *err)

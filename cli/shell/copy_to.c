@@ -170,8 +170,7 @@ static int copy_pages(struct cli_copy *c, struct output *out, struct base_err *e
 
         if (rc != BASE_OK || !reply.result.has_more)
             break;
-        base_buf_reset(&paging_state_copy);
-        rc = base_buf_put_slice(&paging_state_copy, reply.result.paging_state);
+        rc = base_buf_set(&paging_state_copy, reply.result.paging_state);
         query.options.paging_state = base_buf_view(&paging_state_copy);
         if (cli_interrupted)
             rc = base_err_set(err, BASE_E_INTERRUPTED,

@@ -325,10 +325,8 @@ void cli_shell_query(struct cli_shell *shell, struct base_slice statement)
             cli_shell_set_string(&shell->keyspace, reply.result.keyspace);
         } else if (reply.result.kind == CQL_RESULT_ROWS &&
                    (begins_with(statement, "select") || begins_with(statement, "list"))) {
-            struct base_arena page_arena; /* the warnings must outlive the later pages */
-            base_arena_init(&page_arena);
+            BASE_AUTO_ARENA(page_arena); /* the warnings must outlive the later pages */
             show_rows(shell, &page_arena, &query, &reply);
-            base_arena_fini(&page_arena);
         } else if (reply.result.kind == CQL_RESULT_ROWS &&
                    reply.result.row_count) { /* result of a lightweight transaction */
             putc('\n', shell->out);

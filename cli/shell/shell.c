@@ -197,16 +197,15 @@ static void make_prompt(const struct cli_shell *shell, bool is_continuation, cha
 static enum cli_edit read_next_line(struct cli_shell *shell, struct cli_shell_input *input)
 {
     struct base_slice line = {0};
-    char prompt[256], *text = NULL;
+    char prompt[256];
+    BASE_AUTO_FREE char *text = NULL;
     size_t cap = 0;
-    int rc;
 
     if (input->file) {
         ssize_t n = getline(&text, &cap, input->file);
         if (n < 0) {
             if (ferror(input->file) && !cli_interrupted) /* a directory, or a disk error */
                 cli_shell_fail(shell, "Could not read '%s': %s", input->name, strerror(errno));
-            free(text);
             return cli_interrupted ? CLI_EDIT_INTERRUPT : CLI_EDIT_END;
         }
         line = base_slice(text, (size_t)n);
@@ -228,10 +227,9 @@ static enum cli_edit read_next_line(struct cli_shell *shell, struct cli_shell_in
     }
 
     input->line++;
-    rc = base_buf_put_slice(&input->pending, line);
+    int rc = base_buf_put_slice(&input->pending, line);
     if (rc == BASE_OK && (line.len == 0 || line.data[line.len - 1] != '\n'))
         rc = base_buf_put_u8(&input->pending, '\n');
-    free(text);
 
     if (rc != BASE_OK) {
         cli_shell_fail(shell, "the statement is too long");

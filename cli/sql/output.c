@@ -243,22 +243,18 @@ static int show_json(struct result_printer *printer, struct base_err *err)
 
     const char *text = sqlite3_sql(printer->statement);
     text = base_redact_statement(&printer->arena, base_slice_str(text + strspn(text, " \t\r\n")));
-    int rc = text ? base_json_put_string(&line, base_slice_str(text)) : BASE_E_NOMEM;
+    const int rc = text ? base_json_put_string(&line, base_slice_str(text)) : BASE_E_NOMEM;
+    if (rc != BASE_OK)
+        return base_err_set(err, rc, "%s", base_err_describe(rc));
 
-    if (rc == BASE_OK) {
-        fputs("{\"statement\":", stdout);
-        flush_line(&line);
-        printer->sql->is_json_line_open = true;
-        rc = printer->column_count ? show_rows(printer, &line, err) : show_changes(printer, err);
-    } else {
-        rc = base_err_set(err, rc, "%s", base_err_describe(rc));
-    }
+    fputs("{\"statement\":", stdout);
+    flush_line(&line);
+    printer->sql->is_json_line_open = true;
+    BASE_TRY(printer->column_count ? show_rows(printer, &line, err) : show_changes(printer, err));
 
-    if (rc == BASE_OK) {
-        puts("}");
-        printer->sql->is_json_line_open = false;
-    }
-    return rc;
+    puts("}");
+    printer->sql->is_json_line_open = false;
+    return BASE_OK;
 }
 
 void cli_sql_print_error(const struct cli_sql *sql, const struct base_err *err)

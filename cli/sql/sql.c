@@ -17,6 +17,7 @@
 #include <unistd.h>
 
 #include "base/redact/redact.h"
+#include "base/scoped.h"
 #include "cli/core/database.h"
 #include "cli/core/wait.h"
 #include "cli/sql/sql_private.h"
@@ -309,30 +310,25 @@ static int run_statements(struct cli_sql *sql, const char *text, struct base_err
 static int run_file(struct cli_sql *sql, FILE *file, const char *name, struct base_err *err)
 {
     BASE_AUTO_BUF(pending, 1 << 30);
-    char *line = NULL;
+    BASE_AUTO_FREE char *line = NULL;
     size_t cap = 0;
     ssize_t n;
-    int rc = BASE_OK;
 
-    while (rc == BASE_OK && (n = getline(&line, &cap, file)) > 0) {
-        rc = base_buf_put(&pending, line, (size_t)n + 1);
+    while ((n = getline(&line, &cap, file)) > 0) {
+        const int rc = base_buf_put(&pending, line, (size_t)n + 1);
         if (rc != BASE_OK)
-            rc = base_err_set(err, rc, "%s: read statement: %s", name, base_err_describe(rc));
-        else if (strchr(line, ';') && sqlite3_complete((const char *)pending.data)) {
-            rc = run_statements(sql, (const char *)pending.data, err);
+            return base_err_set(err, rc, "%s: read statement: %s", name, base_err_describe(rc));
+        if (strchr(line, ';') && sqlite3_complete((const char *)pending.data)) {
+            BASE_TRY(run_statements(sql, (const char *)pending.data, err));
             base_buf_reset(&pending);
         } else {
             pending.len--; /* the next line overwrites the terminating NUL */
         }
     }
 
-    if (rc == BASE_OK && ferror(file))
-        rc = base_err_set(err, BASE_E_IO, "%s: %s", name, strerror(errno));
-    if (rc == BASE_OK && pending.len)
-        rc = run_statements(sql, (const char *)pending.data, err);
-
-    free(line);
-    return rc;
+    if (ferror(file))
+        return base_err_set(err, BASE_E_IO, "%s: %s", name, strerror(errno));
+    return pending.len ? run_statements(sql, (const char *)pending.data, err) : BASE_OK;
 }
 
 /* Opening the cluster or data directory. */
@@ -537,13 +533,11 @@ static int parse_arguments(struct cli_sql *sql, struct arguments *a,
 /* Runs the statements of -e from a copy, so that their secrets can be hidden from `ps`. */
 static int run_execute_option(struct cli_sql *sql, char *argument, struct base_err *err)
 {
-    char *text = strdup(argument);
+    BASE_AUTO_FREE char *text = strdup(argument);
     if (!text)
         return base_err_no_memory(err, "copy statements");
     cli_hide_argument(argument, base_find_secret(base_slice_str(text)));
-    int rc = run_statements(sql, text, err);
-    free(text);
-    return rc;
+    return run_statements(sql, text, err);
 }
 
 static int run_input(struct cli_sql *sql, const struct arguments *a, struct base_err *err)

@@ -156,20 +156,18 @@ static int put_item(const struct cli_format *f, const struct model_type *type,
     BASE_AUTO_BUF(unquoted, CLI_CSV_RECORD_SIZE_MAX);
     size_t at = out->len;
 
-    int rc = base_buf_put(out, "\0\0\0", 4);
+    BASE_TRY(base_buf_put(out, "\0\0\0", 4));
     if (item.len >= 2 && item.data[0] == '\'' && item.data[item.len - 1] == '\'') {
-        for (size_t i = 1; rc == BASE_OK && i + 1 < item.len; i++) {
-            rc = base_buf_put_u8(&unquoted, item.data[i]);
+        for (size_t i = 1; i + 1 < item.len; i++) {
+            BASE_TRY(base_buf_put_u8(&unquoted, item.data[i]));
             i += item.data[i] == '\'';
         }
         item = base_buf_view(&unquoted);
     }
 
-    if (rc == BASE_OK)
-        rc = cli_csv_parse_value(f, type, item, out, err);
-    if (rc == BASE_OK)
-        base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
-    return rc;
+    BASE_TRY(cli_csv_parse_value(f, type, item, out, err));
+    base_put_be32(out->data + at, (uint32_t)(out->len - at - 4));
+    return BASE_OK;
 }
 
 /* Parses the text between the brackets of a tuple or UDT. Missing fields become null. */
@@ -252,27 +250,21 @@ static int parse_elements(const struct cli_format *f, const struct model_type *t
     struct base_slice item, key, rest = inside;
     uint32_t count = 0;
 
-    int rc = base_buf_put(&raw, "\0\0\0", 4);
-    while (rc == BASE_OK && next_item(&rest, ',', &item)) {
+    BASE_TRY(base_buf_put(&raw, "\0\0\0", 4));
+    while (next_item(&rest, ',', &item)) {
         if (type->kind == MODEL_TYPE_MAP) {
-            if (!take_key(type->params[0], &item, &key)) {
-                rc = base_err_set(err, BASE_E_INVALID, "invalid map entry: expected key: value");
-                break;
-            }
-            rc = put_item(f, type->params[0], key, &raw, err);
+            if (!take_key(type->params[0], &item, &key))
+                return base_err_set(err, BASE_E_INVALID, "invalid map entry: expected key: value");
+            BASE_TRY(put_item(f, type->params[0], key, &raw, err));
             item = trim(item);
         }
-        if (rc == BASE_OK)
-            rc = put_item(f, type->params[type->kind == MODEL_TYPE_MAP], item, &raw, err);
+        BASE_TRY(put_item(f, type->params[type->kind == MODEL_TYPE_MAP], item, &raw, err));
         count++;
     }
+    base_put_be32(raw.data, count);
 
-    if (rc == BASE_OK) {
-        base_put_be32(raw.data, count);
-        /* Sort sets and maps and remove duplicates. */
-        rc = model_value_normalize(type, base_buf_view(&raw), out, err);
-    }
-    return rc;
+    /* Sort sets and maps and remove duplicates. */
+    return model_value_normalize(type, base_buf_view(&raw), out, err);
 }
 
 /* Parses a collection, vector, tuple or UDT, including its brackets. */

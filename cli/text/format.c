@@ -320,18 +320,16 @@ static int put_literal(const struct cli_format *f, const struct model_type *type
                        struct base_slice value, bool quote, struct cli_text *out)
 {
     BASE_AUTO_BUF(text, SIZE_MAX / 4);
-    int rc = quote ? base_buf_put_u8(&text, '\'') : BASE_OK;
-    if (rc == BASE_OK)
-        rc = model_value_to_text(type, value, &text, NULL);
-    if (rc == BASE_OK)
-        rc = base_buf_put_u8(&text, quote ? '\'' : 0);
-    if (rc == BASE_OK && quote)
-        rc = put_text(out, CLI_GREEN, base_buf_view(&text));
-    else if (rc == BASE_OK && model_type_is_number(type))
-        rc = put_number(f, (const char *)text.data, out);
-    else if (rc == BASE_OK)
-        rc = put_str(out, CLI_GREEN, (const char *)text.data);
-    return rc;
+    if (quote)
+        BASE_TRY(base_buf_put_u8(&text, '\''));
+    BASE_TRY(model_value_to_text(type, value, &text, NULL));
+    BASE_TRY(base_buf_put_u8(&text, quote ? '\'' : 0));
+
+    if (quote)
+        return put_text(out, CLI_GREEN, base_buf_view(&text));
+    if (model_type_is_number(type))
+        return put_number(f, (const char *)text.data, out);
+    return put_str(out, CLI_GREEN, (const char *)text.data);
 }
 
 /* Values. */

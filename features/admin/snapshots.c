@@ -109,10 +109,8 @@ struct selection {
 
 static void select_table(struct selection *selection, const struct model_table *table)
 {
-    for (size_t i = 0; i < selection->count; i++)
-        if (base_uuid_equal(selection->ids[i], table->id))
-            return;
-    selection->ids[selection->count++] = table->id;
+    if (!base_uuids_contain(selection->ids, selection->count, table->id))
+        selection->ids[selection->count++] = table->id;
 }
 
 /* Selects the tables of a list such as ks.a,ks.b. */

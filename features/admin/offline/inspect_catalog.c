@@ -238,11 +238,9 @@ static int print_log_entry(struct admini_inspect *in, uint64_t epoch, struct bas
     int rc = model_change_decode(&arena, value, &change, in->err);
     admini_line_begin(&in->rows.line, "log_entry");
     admini_line_u64(&in->rows.line, "epoch", epoch);
-    if (rc == BASE_OK)
-        rc = put_change(in, &arena, &change);
-    if (rc == BASE_OK)
-        rc = admini_line_end(&in->rows.line, in->err);
-    return rc;
+    BASE_TRY(rc);
+    BASE_TRY(put_change(in, &arena, &change));
+    return admini_line_end(&in->rows.line, in->err);
 }
 
 /* Key-value pairs. */

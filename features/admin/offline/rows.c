@@ -253,7 +253,6 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
 {
     struct model_cells cells = model_cells_begin(row);
     struct model_cell cell;
-    struct base_buf id;
     uint64_t created, count;
     if (model_cells_next(&cells, &cell) != 1)
         return base_err_set(err, BASE_E_CORRUPT, "malformed cells in row");
@@ -268,7 +267,7 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
     if (!base_get_u64le(&in, &created) || !base_get_varint(&in, &count))
         return base_err_set(err, BASE_E_CORRUPT, "malformed hint or batchlog entry");
 
-    base_buf_init(&id, MODEL_PKEY_LEN_MAX);
+    BASE_AUTO_BUF(id, MODEL_PKEY_LEN_MAX);
     admini_line_begin(&r->line, is_hint ? "hint" : "batch");
     if (model_pkey_decode(pkey, &id, NULL) == BASE_OK && id.len == 16) {
         struct base_uuid uuid;
@@ -277,7 +276,6 @@ static int print_deferred_mutations(struct admini_rows *r, const struct model_ro
     } else {
         admini_line_hex(&r->line, "key", pkey);
     }
-    base_buf_fini(&id);
 
     admini_line_time_us(&r->line, "created", (int64_t)created);
     admini_line_u64(&r->line, "mutations", count);

@@ -275,8 +275,7 @@ static int extend_deletion_run(struct comparison *c, struct base_slice ckey, siz
         c->worker->mutations.len = at;
     } else {
         deletion_run->at = at;
-        base_buf_reset(&deletion_run->first);
-        rc = base_buf_put_slice(&deletion_run->first, ckey);
+        rc = base_buf_set(&deletion_run->first, ckey);
     }
     base_buf_reset(&deletion_run->last);
     if (rc == BASE_OK)
@@ -355,8 +354,7 @@ static int enter_partition(struct comparison *c, const struct model_live_row *fr
         return BASE_OK;
 
     BASE_TRY(end_deletion_run(c));
-    base_buf_reset(&c->worker->scratch);
-    if (base_buf_put_slice(&c->worker->scratch, pkey) != BASE_OK)
+    if (base_buf_set(&c->worker->scratch, pkey) != BASE_OK)
         return base_err_no_memory(c->err, "key");
     c->pkey = base_buf_view(&c->worker->scratch);
     c->is_target_only = !is_at_source;

@@ -114,9 +114,9 @@ static int copy_differences(struct backupi_copy_worker *w, unsigned part, struct
     int64_t after, upto;
     model_token_get_subrange(part, BACKUP_COPY_PARTS, &after, &upto);
     const uint64_t before = w->different;
-    int rc = backupi_copy_differences(w, after, upto, err);
-    w->copy->different += rc == BASE_OK && w->different != before;
-    return rc == BASE_OK ? flush(w, err) : rc;
+    BASE_TRY(backupi_copy_differences(w, after, upto, err));
+    w->copy->different += w->different != before;
+    return flush(w, err);
 }
 
 /* Worker threads. */

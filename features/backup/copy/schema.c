@@ -219,23 +219,22 @@ static int add_keyspace(const struct backup_copy_job *job, const struct model_ke
     do
         rc = job->get_topology(job->from.session, &arena, &origin, err);
     while (backupi_copy_should_retry(job, rc, &since_us, err));
-    if (rc == BASE_OK)
-        rc = job->get_topology(job->to.session, &arena, &topology, err);
+    BASE_TRY(rc);
+    BASE_TRY(job->get_topology(job->to.session, &arena, &topology, err));
 
     keyspace.id = (struct base_uuid){{0}};
     keyspace.grows = backup_replication_is_default(source, backup_topology_count_members(&origin));
-    if (rc == BASE_OK && keyspace.grows &&
+    if (keyspace.grows &&
         backup_replication_get_default(&topology, &arena, &keyspace.replication) != BASE_OK)
-        rc = base_err_no_memory(err, NULL);
+        return base_err_no_memory(err, NULL);
 
-    if (rc == BASE_OK) /* CQL cannot create a keyspace that grows. */
-        rc = keyspace.grows && !node_is_foreign(job->to.node)
-                 ? auth_create_keyspace(job->to.session, &keyspace, err)
-                 : execute_ddl(job, cql_describe_keyspace(&keyspace, text), text, err);
-    if (rc == BASE_OK)
-        report_replication(job, &keyspace, &topology, text);
-
-    return rc;
+    /* CQL cannot create a keyspace that grows. */
+    if (keyspace.grows && !node_is_foreign(job->to.node))
+        BASE_TRY(auth_create_keyspace(job->to.session, &keyspace, err));
+    else
+        BASE_TRY(execute_ddl(job, cql_describe_keyspace(&keyspace, text), text, err));
+    report_replication(job, &keyspace, &topology, text);
+    return BASE_OK;
 }
 
 /* Restores the defaults of the storage options whose bits are set in `subset`, and lists them in

@@ -67,19 +67,15 @@ static int check_type(const struct model_column *from, const struct model_column
     const size_t len = text.len;
     if (rc == BASE_OK)
         rc = model_type_print(to->type, &text);
+    if (rc != BASE_OK)
+        return base_err_no_memory(err, NULL);
 
-    if (rc == BASE_OK) {
-        const struct base_slice saved = {text.data, len}, live = {text.data + len, text.len - len};
-        rc = base_err_set(err, BASE_E_INVALID,
-                          "column %.*s has type %.*s in the saved rows, but %.*s%s in the table%s",
-                          BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(saved), BASE_SLICE_ARG(live),
-                          base_slice_equal(saved, live) ? " with other fields" : "",
-                          model_sql_explain_floats(from->type, to->type));
-    } else {
-        rc = base_err_no_memory(err, NULL);
-    }
-
-    return rc;
+    const struct base_slice saved = {text.data, len}, live = {text.data + len, text.len - len};
+    return base_err_set(err, BASE_E_INVALID,
+                        "column %.*s has type %.*s in the saved rows, but %.*s%s in the table%s",
+                        BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(saved), BASE_SLICE_ARG(live),
+                        base_slice_equal(saved, live) ? " with other fields" : "",
+                        model_sql_explain_floats(from->type, to->type));
 }
 
 static int check_key_column(const struct model_table *from, const struct model_table *to, size_t i,
@@ -559,8 +555,7 @@ static int add_marker(struct loader *l, const struct model_item *item)
     }
     l->open_deletion = item->after;
     lower_timestamp(l, &l->open_deletion.ts, true);
-    base_buf_reset(&l->open_bound);
-    return base_buf_put_slice(&l->open_bound, item->ckey);
+    return base_buf_set(&l->open_bound, item->ckey);
 }
 
 static int load_partition(struct loader *l, struct model_source *source)

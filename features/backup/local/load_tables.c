@@ -66,9 +66,8 @@ int backup_load_create_table(struct node_session *session, const struct model_ta
                                      node_uuid_v4(node_get_random(node_session_node(session))));
     if (rc == BASE_OK)
         rc = lower_drop_times(&arena, &copy, node_cluster_timestamp(node_session_node(session)));
-    rc = rc == BASE_OK ? node_run_ddl(session, build_creation, &copy, err)
-                       : base_err_no_memory(err, NULL);
-    return rc;
+    return rc == BASE_OK ? node_run_ddl(session, build_creation, &copy, err)
+                         : base_err_no_memory(err, NULL);
 }
 
 /* Replacing tables. */

@@ -137,19 +137,14 @@ int backup_replication_put_warning(const struct model_keyspace *keyspace,
 
     BASE_AUTO_ARENA(arena);
     struct model_options replication;
-    int rc = backup_replication_get_default(topology, &arena, &replication);
-    if (rc == BASE_OK)
-        rc = base_buf_printf(
-            out, "keyspace %.*s has %s run: ALTER KEYSPACE \"%.*s\" WITH replication = ",
-            BASE_SLICE_ARG(keyspace->name),
-            is_short
-                ? "too few nodes for its replication, so requests at QUORUM fail; add nodes, or"
-                : "one replica, so each node is the only holder of some rows; to add replicas,",
-            BASE_SLICE_ARG(keyspace->name));
-    if (rc == BASE_OK)
-        rc = cql_describe_map(&replication, out);
-
-    return rc;
+    BASE_TRY(backup_replication_get_default(topology, &arena, &replication));
+    BASE_TRY(base_buf_printf(
+        out, "keyspace %.*s has %s run: ALTER KEYSPACE \"%.*s\" WITH replication = ",
+        BASE_SLICE_ARG(keyspace->name),
+        is_short ? "too few nodes for its replication, so requests at QUORUM fail; add nodes, or"
+                 : "one replica, so each node is the only holder of some rows; to add replicas,",
+        BASE_SLICE_ARG(keyspace->name)));
+    return cql_describe_map(&replication, out);
 }
 
 int backup_replication_put_dc_warning(const struct model_keyspace *keyspace, bool has_database,

@@ -398,23 +398,20 @@ int backupi_snapshot_write_files(const struct backupi_snapshot_origin *origin,
     BASE_AUTO_BUF(bytes, FILE_SIZE_MAX);
     char name[BACKUPI_SNAPSHOT_NAME_SIZE];
 
-    int rc = save_rows(origin, table, dir, &manifest, err);
-    if (rc == BASE_OK) {
-        const struct base_slice files = base_json_member(base_buf_view(&manifest), "files");
-        rc = encode_schema(origin, keyspace, table, files, &bytes);
-        rc = write_file(fs, dir, name_by_contents(name, "schema", &bytes, ".bin"), rc, &bytes, err);
-    }
+    BASE_TRY(save_rows(origin, table, dir, &manifest, err));
 
-    if (rc == BASE_OK) {
-        rc = cql_describe_keyspace_script(keyspace, &bytes);
-        rc = write_file(fs, dir, name_by_contents(name, "keyspace", &bytes, ".cql"), rc, &bytes,
-                        err);
-    }
-    if (rc == BASE_OK)
-        rc = write_file(fs, dir, SCHEMA_CQL, describe_table(origin->schema, table, &bytes), &bytes,
-                        err);
-    if (rc == BASE_OK)
-        rc = write_file(fs, dir, BACKUPI_SNAPSHOT_MANIFEST, BASE_OK, &manifest, err);
+    const struct base_slice files = base_json_member(base_buf_view(&manifest), "files");
+    int rc = encode_schema(origin, keyspace, table, files, &bytes);
+    BASE_TRY(
+        write_file(fs, dir, name_by_contents(name, "schema", &bytes, ".bin"), rc, &bytes, err));
 
-    return rc == BASE_OK ? base_fs_sync_dir(fs, dir, err) : rc;
+    rc = cql_describe_keyspace_script(keyspace, &bytes);
+    BASE_TRY(
+        write_file(fs, dir, name_by_contents(name, "keyspace", &bytes, ".cql"), rc, &bytes, err));
+
+    rc = describe_table(origin->schema, table, &bytes);
+    BASE_TRY(write_file(fs, dir, SCHEMA_CQL, rc, &bytes, err));
+
+    BASE_TRY(write_file(fs, dir, BACKUPI_SNAPSHOT_MANIFEST, BASE_OK, &manifest, err));
+    return base_fs_sync_dir(fs, dir, err);
 }

@@ -468,16 +468,15 @@ static int pin_tables(struct backupi_snapshot_origin *origin, const struct new_s
     BASE_ASSERT_LOCKED(&origin->node->ddl_mutex);
 
     struct node *node = origin->node;
-    struct base_uuid *ids = calloc(count + 1, sizeof *ids);
+    BASE_AUTO_FREE struct base_uuid *ids = calloc(count + 1, sizeof *ids);
     if (!ids)
         return base_err_no_memory(err, "take a snapshot");
     for (size_t i = 0; i < count; i++)
         ids[i] = snapshots[i].table->id;
-    int rc = node->settings.is_cluster_member ? node_ring_load(node, &origin->ring, err) : BASE_OK;
-    if (rc == BASE_OK)
-        rc = lsm_snapshot_open(node->store, ids, count, &origin->pinned, err);
-    free(ids);
-    return rc;
+
+    if (node->settings.is_cluster_member)
+        BASE_TRY(node_ring_load(node, &origin->ring, err));
+    return lsm_snapshot_open(node->store, ids, count, &origin->pinned, err);
 }
 
 static void unpin_tables(struct backupi_snapshot_origin *origin)
@@ -495,7 +494,8 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
                             "other than . and ..",
                             NODE_TAG_LEN_MAX);
 
-    struct new_snapshot *snapshots = calloc(request->table_count + 1, sizeof *snapshots);
+    BASE_AUTO_FREE struct new_snapshot *snapshots =
+        calloc(request->table_count + 1, sizeof *snapshots);
     if (!snapshots)
         return base_err_no_memory(err, "take a snapshot");
 
@@ -521,7 +521,6 @@ int backup_snapshots_create(struct node *node, const struct backup_snapshot_requ
 
     unpin_tables(&origin);
     model_schema_release(schema);
-    free(snapshots);
     return rc;
 }
 
@@ -550,7 +549,7 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
     BASE_SCOPED(char, path, NODE_PATH_LEN_MAX, err);
     struct base_err warning = {0};
     struct backupi_snapshot_origin origin = make_origin(node, node->settings.auto_snapshot_ttl_ns);
-    struct new_snapshot *snapshots = calloc(count, sizeof *snapshots);
+    BASE_AUTO_FREE struct new_snapshot *snapshots = calloc(count, sizeof *snapshots);
     if (!snapshots)
         return base_err_no_memory(err, NULL);
 
@@ -570,7 +569,6 @@ int backupi_snapshots_save_tables(struct node *node, const struct model_table *c
                   backup_snapshot_get_path(node, &snapshots[i].names, path));
 
     unpin_tables(&origin);
-    free(snapshots);
     return rc;
 }
 

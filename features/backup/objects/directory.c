@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/scoped.h"
 #include "features/backup/objects/objects.h"
 #include "node/os/host.h"
 
@@ -87,21 +88,20 @@ static bool write_back(int fd, off_t end)
 static int write_contents(int fd, const char *path, const struct backup_object_input *input,
                           struct base_err *err)
 {
-    uint8_t *chunk = malloc(CHUNK_SIZE);
-    int rc = chunk ? BASE_OK : base_err_no_memory(err, path);
-    for (uint64_t done = 0; rc == BASE_OK && done < input->size_bytes;) {
+    BASE_AUTO_FREE uint8_t *chunk = malloc(CHUNK_SIZE);
+    if (!chunk)
+        return base_err_no_memory(err, path);
+
+    for (uint64_t done = 0; done < input->size_bytes;) {
         const uint64_t left = input->size_bytes - done;
         const size_t len = left < CHUNK_SIZE ? (size_t)left : CHUNK_SIZE;
-        rc = input->read(input->ctx, chunk, len, err);
+        BASE_TRY(input->read(input->ctx, chunk, len, err));
         done += len;
-        if (rc == BASE_OK && (!backupi_write_fully(fd, base_slice(chunk, len)) ||
-                              (done % WINDOW_SIZE == 0 && !write_back(fd, (off_t)done))))
-            rc = base_err_errno(err, "write", path);
+        if (!backupi_write_fully(fd, base_slice(chunk, len)) ||
+            (done % WINDOW_SIZE == 0 && !write_back(fd, (off_t)done)))
+            return base_err_errno(err, "write", path);
     }
-    free(chunk);
-    if (rc == BASE_OK && fsync(fd) != 0)
-        rc = base_err_errno(err, "write", path);
-    return rc;
+    return fsync(fd) == 0 ? BASE_OK : base_err_errno(err, "write", path);
 }
 
 static int put_object(struct backup_objects *store, const char *key,
@@ -142,7 +142,7 @@ static int get_object(struct backup_objects *store, const char *key, backup_obje
     if (fd < 0)
         return base_err_errno(err, "open", path);
 
-    uint8_t *chunk = malloc(CHUNK_SIZE);
+    BASE_AUTO_FREE uint8_t *chunk = malloc(CHUNK_SIZE);
     int rc = BASE_OK;
     if (!chunk)
         rc = base_err_no_memory(err, path);
@@ -157,7 +157,6 @@ static int get_object(struct backup_objects *store, const char *key, backup_obje
             rc = base_err_errno(err, "read", path);
     }
 
-    free(chunk);
     close(fd);
     return rc;
 }

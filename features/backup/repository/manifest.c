@@ -412,10 +412,8 @@ int backupi_manifest_encode(const struct backup_keys *keys, const struct backup_
                             const struct backup_set *backup, struct base_buf *out)
 {
     BASE_AUTO_BUF(body, BACKUPI_MANIFEST_SIZE_MAX);
-    int rc = encode_backup(base, backup, !keys, &body);
-    if (rc == BASE_OK)
-        rc = wrap_body(keys, backup, base_buf_view(&body), out);
-    return rc;
+    BASE_TRY(encode_backup(base, backup, !keys, &body));
+    return wrap_body(keys, backup, base_buf_view(&body), out);
 }
 
 int backupi_put_manifest(struct backup_objects *store, const struct backup_set *base,

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/fs.h"
+#include "base/scoped.h"
 #include "features/backup/local/load.h"
 #include "features/backup/restore/restore_private.h"
 #include "lsm/core/shipping.h"
@@ -215,18 +216,21 @@ static int store_mutation(void *restore, const struct model_table *table,
 {
     struct backup_restore *r = restore;
     char path[NODE_PATH_LEN_MAX];
-    int rc = r->input.meter->advance(r->input.meter, 0, err);
-    if (rc != BASE_OK || !backupi_restore_is_selected(r, table->id))
-        return rc;
-    if (!r->recovered && (rc = open_store(r, backupi_join_path(path, r->staging, "recovered"),
-                                          false, &r->recovered, err)) == BASE_OK)
-        rc = lsm_replay(r->recovered, err);
-    if (rc == BASE_OK && !lsm_table_find(r->recovered, table->id))
-        rc = open_user_table(r->recovered, table, err);
-    if (rc == BASE_OK)
-        rc = lsm_write(r->recovered, mutation, 1, LSM_DURABLE_MEMORY, WRITE_TIMEOUT_NS, err);
-    r->recovered_count += rc == BASE_OK;
-    return rc;
+    BASE_TRY(r->input.meter->advance(r->input.meter, 0, err));
+    if (!backupi_restore_is_selected(r, table->id))
+        return BASE_OK;
+
+    if (!r->recovered) {
+        BASE_TRY(open_store(r, backupi_join_path(path, r->staging, "recovered"), false,
+                            &r->recovered, err));
+        BASE_TRY(lsm_replay(r->recovered, err));
+    }
+    if (!lsm_table_find(r->recovered, table->id))
+        BASE_TRY(open_user_table(r->recovered, table, err));
+
+    BASE_TRY(lsm_write(r->recovered, mutation, 1, LSM_DURABLE_MEMORY, WRITE_TIMEOUT_NS, err));
+    r->recovered_count++;
+    return BASE_OK;
 }
 
 /* A transaction is acknowledged before its rows are written, and may include a table that is not
@@ -278,8 +282,9 @@ static int describe_ring(const struct backup_set *backup, int64_t *repaired_s,
 static int recover_mutations(struct backup_restore *r, struct base_err *err)
 {
     const struct backup_set *backup = r->input.backup;
-    int64_t *repaired_s = calloc(backup->schema->keyspace_count + 1, sizeof *repaired_s);
-    struct base_slice *dcs = calloc(backup->node_count, sizeof *dcs);
+    BASE_AUTO_FREE int64_t *repaired_s =
+        calloc(backup->schema->keyspace_count + 1, sizeof *repaired_s);
+    BASE_AUTO_FREE struct base_slice *dcs = calloc(backup->node_count, sizeof *dcs);
     const struct repl_offline cluster = {.schema = backup->schema,
                                          .ring = backup->ring,
                                          .now_s = backup->taken_us / 1000000,
@@ -299,8 +304,6 @@ static int recover_mutations(struct backup_restore *r, struct base_err *err)
     if (rc == BASE_OK)
         rc = repl_offline_complete_paxos(&cluster, err);
 
-    free(repaired_s);
-    free(dcs);
     return rc == BASE_OK ? rc
                          : base_err_wrap(err, rc, "backup %s: complete its writes", backup->id);
 }
@@ -429,7 +432,7 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
                             "the files of table %.*s.%.*s were not fetched; repeat the restore",
                             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
 
-    struct model_source **sources = calloc(node_count + 1, sizeof *sources);
+    BASE_AUTO_FREE struct model_source **sources = calloc(node_count + 1, sizeof *sources);
     size_t count = 0;
     int rc = sources ? BASE_OK : base_err_no_memory(err, "read the backup");
     for (size_t i = 0; rc == BASE_OK && i < node_count; i++) {
@@ -456,7 +459,6 @@ int backup_restore_read(struct backup_restore *r, const struct model_table *tabl
         while (count > 0)
             close_source(sources[--count]);
 
-    free(sources);
     return rc;
 }
 

@@ -778,9 +778,8 @@ static int add_gained_grants(struct auth_restore *r, const struct model_schema *
                              struct base_buf *out)
 {
     char name[CQL_RESOURCE_TEXT_SIZE];
-    struct base_buf rows;
+    BASE_AUTO_BUF(rows, SIZE_MAX);
     size_t count;
-    base_buf_init(&rows, SIZE_MAX);
     int rc = read_rows(r, r->selection->grants, grant_columns, GRANT_COLUMN_COUNT, &rows);
 
     struct row *grants = get_rows(&rows, &count);
@@ -809,7 +808,6 @@ static int add_gained_grants(struct auth_restore *r, const struct model_schema *
             add_permissions(&grants[i], "gains", &resource, &r->found, out);
     }
 
-    base_buf_fini(&rows);
     sort_grants(&r->written_grants);
     return rc;
 }
