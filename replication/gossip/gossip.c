@@ -561,6 +561,11 @@ static void send_round_syns(struct repl *repl)
     if ((!seeded || live < seeds) &&
         (live == 0 ? seeds > 0 : with_probability(repl, seeds, live + dead)))
         send_syn(repl, repli_gossip_pick_random(repl, REPLI_GOSSIP_SEED, seeds));
+
+    /* A peer that starts again tells only the members, so a node that has yet to join must ask. */
+    const size_t stopped = live ? 0 : repli_gossip_count(gossip, REPLI_GOSSIP_STOPPED);
+    if (stopped && repli_self_index(repl) < 0)
+        send_syn(repl, repli_gossip_pick_random(repl, REPLI_GOSSIP_STOPPED, stopped));
 }
 
 /* Marks live peers DOWN whose phi exceeds the threshold, unless this node was paused recently.

@@ -4,9 +4,11 @@
 
 static bool is_peer_of_kind(const struct repli_gossip_peer *peer, enum repli_gossip_peer_kind kind)
 {
-    return !peer->self && (kind == REPLI_GOSSIP_SEED   ? peer->seed
-                           : kind == REPLI_GOSSIP_LIVE ? peer->alive
-                                                       : !peer->alive && !peer->state.shutdown);
+    return !peer->self &&
+           (kind == REPLI_GOSSIP_SEED ? peer->seed
+            : kind == REPLI_GOSSIP_LIVE
+                ? peer->alive
+                : !peer->alive && peer->state.shutdown == (kind == REPLI_GOSSIP_STOPPED));
 }
 
 size_t repli_gossip_count(const struct repli_gossip *gossip, enum repli_gossip_peer_kind kind)
