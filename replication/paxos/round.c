@@ -641,8 +641,13 @@ static void on_peer_response(struct repl *repl, struct repli_call *call, int rc,
     struct repli_vote *vote = BASE_CONTAINER(call, struct repli_vote, call);
     struct repli_promise promise;
     const uint64_t sent_ns = call->sent_ns;
-    if (call->verb == REPL_VERB_PAXOS_ACCEPT && !call->relay)
-        vote->asked_ns = call->message_ns; /* An acceptor votes after the last piece. */
+
+    /* An acceptor votes after the last piece. A confirmation needs pieces only for a large key. It
+     * counts as a slow request, because two replicas could otherwise take turns to be too old. */
+    if ((call->verb == REPL_VERB_PAXOS_ACCEPT || vote->is_confirming) && !call->relay)
+        vote->asked_ns = call->message_ns;
+    vote->of->slow_count += vote->is_confirming && call->advanced_ns;
+
     const bool has_synced =
         rc == BASE_OK &&
         (call->verb == REPL_VERB_PAXOS_ACCEPT || call->verb == REPL_VERB_PAXOS_CHAIN) &&
