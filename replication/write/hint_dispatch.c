@@ -234,6 +234,14 @@ static void pass_end(struct repl *repl, struct repli_hint_pass *pass)
         repli_lag_note_missed(repl, queue->host_id);
         repli_hint_subtract(repl, queue, queue->count, queue->bytes);
     }
+
+    /* The count can also be too low, because a clock that is set back revives expired hints, which
+     * the pass then subtracts. The others would never be delivered. */
+    if (queue->count == 0 && !(is_complete && pass->all && nothing_new) && !repl->closing) {
+        queue->needs_count = true;
+        repli_timer_arm_after(repl, &repl->hints->expiry_timer, 0);
+    }
+
     const bool has_advanced = pass->deleted_upto_us != INT64_MIN;
     queue->fails = pass->failed ? (has_advanced ? 0 : queue->fails) + 1 : 0;
     if (pass->step_rc == BASE_OK)

@@ -144,6 +144,15 @@ static const uint64_t storage_regressions[] = {
     1870,
     /* The checker expected a client to write although two members were 12 seconds apart. */
     2635,
+    /* A node that had yet to join never noticed the restart of the only member
+     * (replication/gossip/gossip.c). */
+    1736,
+    /* The confirmation of a promise took longer than a timeout because of its key, and was repeated
+     * for ever (replication/paxos/round.c). */
+    2323,
+    /* After a step of the clock, the count of a queue of hints reached zero too early
+     * (replication/write/hint_dispatch.c). */
+    1867,
 };
 
 #endif
