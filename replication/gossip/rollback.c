@@ -334,7 +334,7 @@ int repli_rollback_check_source(struct repl *repl, struct base_err *err)
         return base_err_set(err, BASE_E_BUSY, "this node is still checking for a rollback");
     return base_err_set(err, BASE_E_UNAVAILABLE,
                         "%.*s has been down since this node started, and may be the only "
-                        "one with some writes; start it, or remove it with `ringlet removenode`",
+                        "one with some writes; start it, or discard them with `ringlet removenode`",
                         BASE_SLICE_ARG(m->address));
 }
 

@@ -53,6 +53,7 @@
 #define HEALING_POLL_NS UINT64_C(500000000)
 #define ROLLBACK_POLL_NS UINT64_C(500000000)
 #define RECORDS_RETRY_NS UINT64_C(100000000)
+#define WARNING_INTERVAL_NS UINT64_C(60000000000)
 
 static void schedule_queued_copies(struct repl *repl);
 
@@ -439,7 +440,15 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
     struct repli_copy *copy = BASE_CONTAINER(scan, struct repli_copy, scan);
     if (rc == BASE_E_CORRUPT && fence_remaining_tokens(copy))
         return;
+
+    /* The scan warns only after many attempts, but a member that is down needs an operator. */
     const struct repl_outcome *outcome = &scan->read.outcome;
+    if (rc == BASE_E_UNAVAILABLE && repli_now(scan->repl) >= scan->repl->streaming->warn_at_ns) {
+        scan->repl->streaming->warn_at_ns = repli_now(scan->repl) + WARNING_INTERVAL_NS;
+        base_logf(scan->repl->ports.log, BASE_LOG_WARN, "cannot fetch keyspace %.*s yet: %s",
+                  BASE_SLICE_ARG(scan->keyspace), outcome->err.text);
+    }
+
     copy->is_source_rolled_back |= outcome->failures && outcome->failed[0].rc == BASE_E_CONDITION;
     if (!copy->session) {
         requeue(copy);

@@ -19,6 +19,7 @@ struct repli_streaming {
     struct repli_blocks_out *out;               /* the sending side */
     /* The host IDs of the members that have reported a rollback since `copies` was last empty. */
     struct base_buf distrusted;
+    uint64_t warn_at_ns; /* no unavailable source is logged before this monotonic time */
     /* The encoded progress of the copies, and the version that was last passed to the catalog. */
     struct base_buf progress, saved;
     struct repl_meta_op put;
