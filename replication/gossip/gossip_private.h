@@ -161,8 +161,8 @@ void repli_gossip_bump_own_version(struct repl *repl);
 void repli_gossip_refresh_degraded(struct repl *repl);
 
 /* Peer selection (pick.c). repli_gossip_count() returns the number of peers of a kind. Given that
- * number, repli_gossip_pick_random() returns one of them, or NULL if there is none. A peer that is down
- * is STOPPED if it has announced its shutdown, and otherwise DEAD. */
+ * number, repli_gossip_pick_random() returns one of them, or NULL if there is none. A peer that is
+ * down is STOPPED if it has announced its shutdown, and otherwise DEAD. */
 #define REPLI_SMALL_CLUSTER_MAX 16 /* up to this many members, every node contacts every other */
 enum repli_gossip_peer_kind {
     REPLI_GOSSIP_LIVE,
