@@ -153,6 +153,8 @@ static const uint64_t storage_regressions[] = {
     /* After a step of the clock, the count of a queue of hints reached zero too early
      * (replication/write/hint_dispatch.c). */
     1867,
+    /* The checker gave a join too little time to fetch large keys in tiny pieces. */
+    3795,
 };
 
 #endif
