@@ -76,7 +76,7 @@ static enum cql_progress read_next(struct cql_ports *ports, struct cql_read *rea
     require(cmd->row_limit > 0 && cmd->partition_row_limit > 0);
     require(cmd->pkey.len ? model_pkey_len(cmd->pkey) == cmd->pkey.len
                           : cmd->token_after < cmd->token_upto);
-    require(cmd->slices.count > 0);
+    require(cmd->slices.count > 0 || cmd->pkey.len); /* a resumed partition may owe its statics */
     for (size_t i = 0; i < cmd->slices.count; i++) {
         const struct model_range *r = &cmd->slices.ranges[i];
         require(r->hi.len == 0 || base_slice_compare(r->lo, r->hi) <= 0);
