@@ -14,7 +14,10 @@
  *  6. A grouped read is "extra" if the session already has READS_AHEAD open reads. Its first page
  *     is limited to LAST_PAGE_BYTES, and it is repeated once if it finds a node overloaded.
  *  7. From its second page on, a read without a limit fetches one page ahead of its consumer. A
- *     segment of a scan (segments.h) does so from its first page on. */
+ *     segment of a scan (segments.h) does so from its first page on.
+ *
+ * The file is not split, because its functions fill one table, nodei_backend_cluster, and share
+ * the way in which a caller waits for the loop. */
 #include <semaphore.h>
 #include <stdatomic.h>
 #include <unistd.h>

@@ -32,7 +32,10 @@
  *  8. The write stage never waits for back-pressure. It passes such a write to the throttled stage,
  *     so later writes may overtake it. That stage holds at most half of the memory for requests
  *     and one more write, and refuses the others with OVERLOADED unless they are
- *     owed. */
+ *     owed.
+ *
+ * The file is not split, because all stages share one way of queueing operations and of
+ * delivering their results. */
 #include "base/assert_locked.h"
 #include "base/checksum.h"
 #include "base/health/degraded.h"

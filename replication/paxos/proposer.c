@@ -23,7 +23,10 @@
  *     the outcome is unknown. The client is notified of that only once a later ballot has been
  *     chosen, so that a minority that holds our mutation can no longer bring it into effect.
  *  5. A result without a write rests on equal rows from a majority, or on promises that a majority
- *     has confirmed after all rows had arrived. */
+ *     has confirmed after all rows had arrived.
+ *
+ * The file is not split, because it is one state machine, whose steps all change the private
+ * struct repli_proposal. */
 #include <stdlib.h>
 
 #include "base/checksum.h"

@@ -34,7 +34,10 @@
  *     armed timer.
  *  3. The result needs `required` responses, one of which is a page. In FULL all must be pages.
  *  4. fetch_step() loops instead of recursing. A synchronous response from the local replica is
- *     handled in the next iteration. */
+ *     handled in the next iteration.
+ *
+ * The file is not split, because it is one state machine, whose phases all send and count the
+ * same requests. */
 #include "base/log.h"
 #include "model/page/gaps.h"
 #include "model/schema/database.h"
