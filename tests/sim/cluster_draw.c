@@ -201,6 +201,12 @@ static void draw_repairs(struct run *r, const struct settings *s, uint64_t seed)
     r->world.config.repair_bytes_s = rng_one_in(&rng, 2) ? 0 : 1000 + rng_below(&rng, 100000);
     /* Without hints, the final repair by each member must restore consistency (cluster_end.c). */
     r->world.config.hinted_handoff_enabled = !s->canary && rng_one_in(&rng, 2);
+
+    /* Each recorded repair outdates the requests in transit. With real sizes, the receiver keeps
+     * their bytes for the retry, but it keeps only two messages. In the smallest pieces, a large
+     * key would thus never arrive between two repairs. */
+    if (r->load.odd_data && r->world.config.message_size_max == 1024)
+        r->world.config.message_size_max = 128 << 10;
 }
 
 /* Enables rolling upgrades in some runs, and in some the rejection of writes by a coordinator with

@@ -128,10 +128,7 @@ void ce_await_service(struct cluster_world *w, struct cl_load *load)
 {
     size_t which = 0;
     const char *what = "";
-
-    /* With the least message size, a join needs a thousand round trips for each large key. */
-    const uint64_t max_ns = SERVICE_MAX_NS * (w->options.config.message_size_max <= 1024 ? 3 : 1);
-    for (uint64_t waited = 0; waited <= max_ns; waited += LOOK_EVERY_NS) {
+    for (uint64_t waited = 0; waited <= SERVICE_MAX_NS; waited += LOOK_EVERY_NS) {
         if (cluster_all_members_serve(w, NULL) && coordinator_only_nodes_have_ring(w) &&
             !(what = unrest(w, load, &which)))
             return;

@@ -129,7 +129,7 @@ static const struct {
 };
 
 /* The seeds above failed before the simulator varied compaction and caches, and run without either.
- * These failed later, and run like any other seed. */
+ * These failed later, but before the workload WL_INDEXES existed, and run without that. */
 static const uint64_t storage_regressions[] = {
     /* A recovering acceptor waited forever for the completion of a value that only it held
      * (replication/paxos/recovery.c). */
@@ -144,6 +144,11 @@ static const uint64_t storage_regressions[] = {
     1870,
     /* The checker expected a client to write although two members were 12 seconds apart. */
     2635,
+};
+
+/* These seeds run like any other. A seed that fails today belongs here, because the other lists
+ * change what their seeds draw. */
+static const uint64_t recent_regressions[] = {
     /* A node that had yet to join never noticed the restart of the only member
      * (replication/gossip/gossip.c). */
     1736,
@@ -153,7 +158,7 @@ static const uint64_t storage_regressions[] = {
     /* After a step of the clock, the count of a queue of hints reached zero too early
      * (replication/write/hint_dispatch.c). */
     1867,
-    /* The checker gave a join too little time to fetch large keys in tiny pieces. */
+    /* Repairs outdated every attempt to send a large key in tiny pieces (draw_repairs()). */
     3795,
 };
 

@@ -375,6 +375,8 @@ static int run_default(struct settings *s)
     s->scene = asked_scene = SCENE_DRAWN;
     for (size_t i = 0; i < BASE_COUNT(storage_regressions); i++)
         run_seed(s, storage_regressions[i]);
+    for (size_t i = 0; i < BASE_COUNT(recent_regressions); i++)
+        run_seed(s, recent_regressions[i]);
     for (uint64_t seed = 1; seed <= 5; seed++)
         run_twice(s, seed);
     s->scene = asked_scene = SCENE_INDEXES;
