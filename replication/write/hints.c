@@ -524,6 +524,11 @@ void repli_hint_put(struct repl *repl, struct repli_hint hint, uint64_t epoch,
 
 bool repli_may_store_undelivered_writes(const struct repl *repl)
 {
+    /* A count of zero is reliable only once the pass and the recount have ended. */
+    for (const struct repli_hint_queue *queue = repl->hints->queues; queue; queue = queue->next)
+        if (queue->pass || queue->needs_count)
+            return true;
+
     return !repl->hints->scanned || repl->stats.hints_bytes || !repl->batchlog->is_scanned ||
            repl->stats.batches_kept;
 }

@@ -38,7 +38,7 @@ struct repli_hint_queue {
     struct repli_hint_pass *pass;       /* the delivery pass in progress, or NULL */
     uint64_t turn;                      /* its rank while it waits for another pass to end, or 0 */
     bool counting;                      /* a recount is in progress */
-    bool needs_count;                   /* a corrupt SSTable has made `count` unreliable */
+    bool needs_count;                   /* corruption or a clock step may have changed `count` */
     uint64_t rejected_bytes;            /* of a message that the host has rejected, or 0 */
     unsigned fails;                     /* failed passes since the last progress */
     struct repli_timer timer;           /* next delivery attempt */

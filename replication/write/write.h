@@ -66,8 +66,8 @@ BASE_MUST int repli_write_check_allowed(const struct repl *repl, bool client, st
 /* Returns true if a write of this coordinator still awaits a replica, or a member that is to store
  * its hint. The client may already have been answered. */
 bool repli_has_undelivered_writes(const struct repl *repl);
-/* Returns true if this member stores hints or batchlog entries, or has not counted them since it
- * started. */
+/* Returns true if this member stores hints or batchlog entries, or is not sure of their
+ * number. */
 bool repli_may_store_undelivered_writes(const struct repl *repl);
 /* Completes a write that was never started with the error `rc`, and calls write->done. */
 void repli_write_refuse(struct repl *repl, struct repl_write *write, int rc);

@@ -8,6 +8,7 @@
 #include "replication/core/verbs.h"
 #include "replication/replication.h"
 #include "replication/write/hints_private.h"
+#include "replication/write/write.h"
 #include "ring/members.h"
 #include "tests/lib/ck.h"
 
@@ -186,6 +187,41 @@ TEST(expiry)
 static void no_repair(struct cluster_options *o)
 {
     o->config.repair_interval_ns = 0;
+}
+
+static bool may_leave(struct cluster_world *world, void *ctx)
+{
+    (void)ctx;
+    return !repli_may_store_undelivered_writes(world->nodes[0].repl);
+}
+
+/* The count of a queue is too low after a clock step has revived expired hints. It then reaches
+ * zero during a pass that succeeds (0) or fails (1). A leaving node must not conclude that it
+ * has no hints. */
+TEST_LOOP(a_low_count_does_not_hide_hints, 0, 2)
+{
+    enum { COUNT = 200 }; /* several pages */
+    static char value[16001];
+    memset(value, 'v', sizeof value - 1);
+    begin(&(struct wt_options){.nodes = 2, .rf = 2, .tune = no_repair}, 1);
+    for (int k = 0; k < COUNT; k++)
+        ck_assert_int_eq(wt_put(0, k, 1, value, BASE_CL_ONE), BASE_OK);
+    cluster_run(&w, CLUSTER_S);
+
+    struct repli_hint_queue *queue = w.nodes[0].repl->hints->queues;
+    repli_hint_subtract(w.nodes[0].repl, queue, COUNT - 1, queue->bytes - 1);
+    wt_start(1);
+    if (_i) {
+        while (queue->count > 0)
+            cluster_run(&w, CLUSTER_MS / 10);
+        wt_isolate(1, true);
+        ck_assert(!cluster_run_until(&w, may_leave, NULL, 10 * CLUSTER_S));
+        wt_isolate(1, false);
+    }
+
+    ck_assert(cluster_run_until(&w, may_leave, NULL, 60 * CLUSTER_S));
+    ck_assert_int_eq(count_rows(1, 0, COUNT), COUNT);
+    wt_end();
 }
 
 /* The host returns after the hints have expired (0) or before (1), by their original age. */
