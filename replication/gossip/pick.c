@@ -4,11 +4,13 @@
 
 static bool is_peer_of_kind(const struct repli_gossip_peer *peer, enum repli_gossip_peer_kind kind)
 {
-    return !peer->self &&
-           (kind == REPLI_GOSSIP_SEED ? peer->seed
-            : kind == REPLI_GOSSIP_LIVE
-                ? peer->alive
-                : !peer->alive && peer->state.shutdown == (kind == REPLI_GOSSIP_STOPPED));
+    if (peer->self)
+        return false;
+    if (kind == REPLI_GOSSIP_SEED)
+        return peer->seed;
+    if (peer->alive)
+        return kind == REPLI_GOSSIP_LIVE;
+    return kind == (peer->state.shutdown ? REPLI_GOSSIP_STOPPED : REPLI_GOSSIP_DEAD);
 }
 
 size_t repli_gossip_count(const struct repli_gossip *gossip, enum repli_gossip_peer_kind kind)

@@ -445,7 +445,8 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
     const struct repl_outcome *outcome = &scan->read.outcome;
     if (rc == BASE_E_UNAVAILABLE && repli_now(scan->repl) >= scan->repl->streaming->warn_at_ns) {
         scan->repl->streaming->warn_at_ns = repli_now(scan->repl) + WARNING_INTERVAL_NS;
-        base_logf(scan->repl->ports.log, BASE_LOG_WARN, "cannot fetch keyspace %.*s yet: %s",
+        base_logf(scan->repl->ports.log, BASE_LOG_WARN,
+                  "cannot fetch keyspace %.*s yet; start or remove the members that are down: %s",
                   BASE_SLICE_ARG(scan->keyspace), outcome->err.text);
     }
 
