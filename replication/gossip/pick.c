@@ -4,10 +4,8 @@
 
 static bool is_peer_of_kind(const struct repli_gossip_peer *peer, enum repli_gossip_peer_kind kind)
 {
-    if (peer->self)
-        return false;
-    if (kind == REPLI_GOSSIP_SEED)
-        return peer->seed;
+    if (peer->self || kind == REPLI_GOSSIP_SEED)
+        return !peer->self && peer->seed;
     if (peer->alive)
         return kind == REPLI_GOSSIP_LIVE;
     return kind == (peer->state.shutdown ? REPLI_GOSSIP_STOPPED : REPLI_GOSSIP_DEAD);

@@ -372,8 +372,8 @@ static int compute_token(const struct call *call, const struct model_schema *sch
     const struct model_type **types;
     BASE_AUTO_ARENA(arena);
     return sql_list_types(&arena, schema, table, &types) == BASE_OK
-               ? vtabi_compute_partition_token(table, types, call->argc - 1, call->argv + 1, token,
-                                               err)
+               ? vtabi_compute_partition_token(schema, table, types, call->argc - 1, call->argv + 1,
+                                               token, err)
                : base_err_no_memory(err, NULL);
 }
 
@@ -390,13 +390,11 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
     const struct base_slice name = vtabi_value_get_text(call->argv[0]);
     struct model_schema *schema = node_schema(site->node);
     const struct model_table *table = model_schema_resolve_table(schema, name, "", NULL);
-    int rc =
-        table
-            ? compute_token(call, schema, table, &token, err)
-            : base_err_set(
-                  err, BASE_E_NOTFOUND,
-                  "%s: table %.*s does not exist; ringlet_cql('DESCRIBE TABLES') lists the tables",
-                  call->name, BASE_SLICE_ARG(name));
+    int rc = table ? compute_token(call, schema, table, &token, err)
+                   : base_err_set(err, BASE_E_NOTFOUND,
+                                  "%s: table %.*s does not exist; ringlet_cql('DESCRIBE TABLES') "
+                                  "lists the tables",
+                                  call->name, BASE_SLICE_ARG(name));
 
     if (rc == BASE_OK && !wants_token)
         rc = admin_endpoints(site->node, schema, table->keyspace, token, &call->out, err);

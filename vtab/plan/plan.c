@@ -568,9 +568,9 @@ static void choose_access_path(struct planner *p)
  * as literals. */
 static bool compute_literal_token(const struct planner *p, int64_t *token)
 {
-    const struct model_table *schema = p->binding->table;
+    const struct model_table *table = p->binding->table;
     sqlite3_value *values[TOKEN_COLUMNS_MAX];
-    size_t count = schema->partition_key_count;
+    size_t count = table->partition_key_count;
     if (p->plan.kind != VTABI_PLAN_PARTITION || count > TOKEN_COLUMNS_MAX)
         return false;
     for (int i = 0; i < p->info->nConstraint; i++) {
@@ -581,8 +581,8 @@ static bool compute_literal_token(const struct planner *p, int64_t *token)
              sqlite3_vtab_rhs_value(p->info, i, &values[argument_index]) != SQLITE_OK))
             return false;
     }
-    return vtabi_compute_partition_token(schema, p->binding->sql_types, (int)count, values, token,
-                                         NULL) == BASE_OK;
+    return vtabi_compute_partition_token(p->binding->schema, table, p->binding->sql_types,
+                                         (int)count, values, token, NULL) == BASE_OK;
 }
 
 /* Appends the replicas to the description, for EXPLAIN QUERY PLAN. xBestIndex cannot tell whether

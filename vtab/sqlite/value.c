@@ -3,6 +3,7 @@
 
 #include "model/schema/table.h"
 #include "model/sql/column.h"
+#include "model/sql/text/times.h"
 #include "model/sql/time.h"
 #include "model/type/key.h"
 
@@ -322,7 +323,8 @@ int vtabi_serialize_key(const struct model_type *type, const struct model_sql_va
                                           : model_value_from_sql(type, in, out, err);
 }
 
-int vtabi_compute_partition_token(const struct model_table *table,
+int vtabi_compute_partition_token(const struct model_schema *schema,
+                                  const struct model_table *table,
                                   const struct model_type *const *types, int argc,
                                   sqlite3_value **argv, int64_t *token, struct base_err *err)
 {
@@ -333,31 +335,34 @@ int vtabi_compute_partition_token(const struct model_table *table,
         return base_err_set(err, BASE_E_INVALID, "%.*s has %zu partition key columns, not %d",
                             BASE_SLICE_ARG(table->name), n, argc);
 
-    struct base_slice *parts = sqlite3_malloc64(n * sizeof *parts);
-    int rc = parts ? BASE_OK : base_err_no_memory(err, NULL);
+    BASE_AUTO_ARENA(arena);
+    struct base_slice *parts = base_arena_alloc(&arena, n * sizeof *parts);
+    if (!parts)
+        return base_err_no_memory(err, NULL);
 
-    for (size_t i = 0; rc == BASE_OK && i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         const size_t start = values.len;
         struct model_sql_value sql;
         vtabi_value_get(argv[i], &sql);
-        rc = sql.kind == MODEL_SQL_NULL
-                 ? base_err_set(err, BASE_E_INVALID, "must not be NULL")
-                 : vtabi_serialize_key(types[table->columns[i].id], &sql, &values, err);
+        const int rc = sql.kind == MODEL_SQL_NULL
+                           ? base_err_set(err, BASE_E_INVALID, "must not be NULL")
+                           : vtabi_serialize_key(types[table->columns[i].id], &sql, &values, err);
         if (rc != BASE_OK)
-            rc = base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(table->name),
-                               BASE_SLICE_ARG(table->columns[i].name));
+            return base_err_wrap(err, rc, "%.*s.%.*s", BASE_SLICE_ARG(table->name),
+                                 BASE_SLICE_ARG(table->columns[i].name));
         parts[i].len = values.len - start;
+
+        /* A NUMERIC key has only one zero. */
+        if (parts[i].len == 8 && base_get_be64(values.data + start) == UINT64_C(1) << 63 &&
+            sql_is_numeric(schema, table, table->columns[i].name))
+            values.data[start] = 0;
     }
 
-    for (size_t i = 0, from = 0; rc == BASE_OK && i < n; from += parts[i++].len)
+    for (size_t i = 0, from = 0; i < n; from += parts[i++].len)
         parts[i].data = values.data + from;
-    if (rc == BASE_OK)
-        rc = model_pk_compose(parts, n, &pk, err);
-    if (rc == BASE_OK)
-        *token = model_token(base_buf_view(&pk));
-
-    sqlite3_free(parts);
-    return rc;
+    BASE_TRY(model_pk_compose(parts, n, &pk, err));
+    *token = model_token(base_buf_view(&pk));
+    return BASE_OK;
 }
 
 /* SQL statements that the extension runs on its host connection. */

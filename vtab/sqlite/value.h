@@ -8,6 +8,7 @@
 #include "model/type/type.h"
 #include "vtab/sqlite/versions.h"
 
+struct model_schema;
 struct model_table;
 
 #define VTABI_BUF_MAX ((size_t)1 << 30) /* SQLite's own limit on a value is below this */
@@ -66,8 +67,9 @@ void vtabi_fail_function(sqlite3_context *context, int code, const struct base_e
 BASE_MUST int vtabi_serialize_key(const struct model_type *type, const struct model_sql_value *in,
                                   struct base_buf *out, struct base_err *err);
 /* Computes the token of a partition key from one value for each of its columns. `types` holds their
- * SQL types by column id. */
-BASE_MUST int vtabi_compute_partition_token(const struct model_table *table,
+ * SQL types by column id. In a NUMERIC column, -0.0 stands for 0.0. */
+BASE_MUST int vtabi_compute_partition_token(const struct model_schema *schema,
+                                            const struct model_table *table,
                                             const struct model_type *const *types, int argc,
                                             sqlite3_value **argv, int64_t *token,
                                             struct base_err *err);

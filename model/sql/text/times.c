@@ -106,6 +106,21 @@ int sql_list_types(struct base_arena *arena, const struct model_schema *schema,
     return BASE_OK;
 }
 
+bool sql_is_numeric(const struct model_schema *schema, const struct model_table *table,
+                    struct base_slice name)
+{
+    const struct model_table *base = get_base_table(schema, table);
+    const struct model_column *origin = model_table_column(base, name);
+    struct sql_definition definition;
+    BASE_AUTO_ARENA(arena);
+    if (!origin || sql_definition_parse_stored(&arena, base, &definition, NULL) != BASE_OK)
+        return false;
+
+    const struct sql_declared_column *declared =
+        sql_definition_find_column(&definition, name, sql_get_key_position(base, origin));
+    return declared && declared->format == SQL_FORMAT_NUMBER;
+}
+
 bool sql_has_only_milliseconds(const struct model_table *table,
                                const struct sql_declared_column *declared)
 {

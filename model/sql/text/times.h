@@ -21,6 +21,10 @@ const struct model_type *sql_choose_type(const struct model_schema *schema,
  * that cannot be read counts as absent. Returns NOMEM, without a message, on failure. */
 BASE_MUST int sql_list_types(struct base_arena *arena, const struct model_schema *schema,
                              const struct model_table *table, const struct model_type ***types);
+/* Returns true if the stored definition gives NUMERIC affinity to the column with this CQL name. It
+ * treats views and unreadable definitions as sql_list_types() does. */
+bool sql_is_numeric(const struct model_schema *schema, const struct model_table *table,
+                    struct base_slice name);
 
 /* Returns true if the column is declared as DATETIME(6) or the like, but is a timestamp in `table`,
  * as it is if release 0.4.0 or an earlier one has created it. `table` may be NULL. */

@@ -65,3 +65,8 @@ DETACH lab;
 SELECT ringlet_close();
 SELECT ringlet_import('lab');
 SELECT * FROM lab.one WHERE a = 'x' AND b = 1;
+-- The token of a key is that of the partition which INSERT writes. NUMERIC has one zero, and REAL has two.
+CREATE VIRTUAL TABLE zero USING ringlet(keyspace='lab', n NUMERIC, r REAL, PRIMARY KEY ((n, r)));
+INSERT INTO zero VALUES (-0.0, -0.0);
+SELECT ringlet_token('lab.zero', column1, column2) = ringlet_cql('SELECT token(n, r) AS t FROM lab.zero') ->> '$[0].t'
+  FROM (VALUES (-0.0, -0.0), ('-0.0', -0.0), (0, -0.0), (0, 0.0));
