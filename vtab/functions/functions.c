@@ -372,8 +372,8 @@ static int compute_token(const struct call *call, const struct model_schema *sch
     const struct model_type **types;
     BASE_AUTO_ARENA(arena);
     return sql_list_types(&arena, schema, table, &types) == BASE_OK
-               ? vtabi_compute_partition_token(schema, table, types, call->argc - 1, call->argv + 1,
-                                               token, err)
+               ? vtabi_compute_token(schema, table, types, call->argc - 1, call->argv + 1, token,
+                                     err)
                : base_err_no_memory(err, NULL);
 }
 
@@ -708,7 +708,7 @@ static const struct function {
     /** `ringlet_token('ks.table', key…)`: Returns the Murmur3 token of a partition key. */
     {"ringlet_token", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE, token_function, ANY_SQL},
     /** `ringlet_endpoints('ks.table', key…)`: Returns the addresses of a partition's replicas as a
-     * JSON array. */
+     * JSON array. It fails over `cassandra://`. */
     {"ringlet_endpoints", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE,
      endpoints_function, CONSOLE_SQL},
     /** `ringlet_changes_cursor('ks.table' [, cursor])`: Returns a cursor for the present end of the

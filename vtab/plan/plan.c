@@ -581,8 +581,8 @@ static bool compute_literal_token(const struct planner *p, int64_t *token)
              sqlite3_vtab_rhs_value(p->info, i, &values[argument_index]) != SQLITE_OK))
             return false;
     }
-    return vtabi_compute_partition_token(p->binding->schema, table, p->binding->sql_types,
-                                         (int)count, values, token, NULL) == BASE_OK;
+    return vtabi_compute_token(p->binding->schema, table, p->binding->sql_types, (int)count, values,
+                               token, NULL) == BASE_OK;
 }
 
 /* Appends the replicas to the description, for EXPLAIN QUERY PLAN. xBestIndex cannot tell whether

@@ -323,10 +323,9 @@ int vtabi_serialize_key(const struct model_type *type, const struct model_sql_va
                                           : model_value_from_sql(type, in, out, err);
 }
 
-int vtabi_compute_partition_token(const struct model_schema *schema,
-                                  const struct model_table *table,
-                                  const struct model_type *const *types, int argc,
-                                  sqlite3_value **argv, int64_t *token, struct base_err *err)
+int vtabi_compute_token(const struct model_schema *schema, const struct model_table *table,
+                        const struct model_type *const *types, int argc, sqlite3_value **argv,
+                        int64_t *token, struct base_err *err)
 {
     BASE_AUTO_BUF(values, VTABI_BUF_MAX);
     BASE_AUTO_BUF(pk, MODEL_PKEY_LEN_MAX);
@@ -344,6 +343,11 @@ int vtabi_compute_partition_token(const struct model_schema *schema,
         const size_t start = values.len;
         struct model_sql_value sql;
         vtabi_value_get(argv[i], &sql);
+
+        /* A write stores SQLite's own text for a REAL (vtabi_get_new_value()). */
+        if (sql.kind == MODEL_SQL_REAL && model_type_is_textual(table->columns[i].type))
+            sql = (struct model_sql_value){MODEL_SQL_TEXT, .bytes = vtabi_value_get_text(argv[i])};
+
         const int rc = sql.kind == MODEL_SQL_NULL
                            ? base_err_set(err, BASE_E_INVALID, "must not be NULL")
                            : vtabi_serialize_key(types[table->columns[i].id], &sql, &values, err);

@@ -68,11 +68,10 @@ BASE_MUST int vtabi_serialize_key(const struct model_type *type, const struct mo
                                   struct base_buf *out, struct base_err *err);
 /* Computes the token of a partition key from one value for each of its columns. `types` holds their
  * SQL types by column id. In a NUMERIC column, -0.0 stands for 0.0. */
-BASE_MUST int vtabi_compute_partition_token(const struct model_schema *schema,
-                                            const struct model_table *table,
-                                            const struct model_type *const *types, int argc,
-                                            sqlite3_value **argv, int64_t *token,
-                                            struct base_err *err);
+BASE_MUST int vtabi_compute_token(const struct model_schema *schema,
+                                  const struct model_table *table,
+                                  const struct model_type *const *types, int argc,
+                                  sqlite3_value **argv, int64_t *token, struct base_err *err);
 /* Returns a NUL-terminated copy to be freed with sqlite3_free, or NULL if memory runs out. */
 char *vtabi_strdup(struct base_slice text);
 
