@@ -42,6 +42,11 @@ void vtabi_consume_order_by(struct planner *p)
                binding->clustering[next] != by->iColumn &&
                is_constant_column(p, binding->clustering[next]))
             next++;
+
+        /* The store separates -0.0 from 0.0, whereas SQL lets the later terms order their rows. */
+        for (size_t passed = 0; passed < next; passed++)
+            if (vtabi_has_signed_zeros(binding->columns[binding->clustering[passed]]->type))
+                return;
         if (next == binding->table->clustering_count)
             break; /* the preceding terms make rows unique, so the rest have no effect */
 

@@ -246,6 +246,20 @@ static int check_assumed_row_value(const struct vtabi_request *request, struct b
         request->table->name);
 }
 
+/* SQLite turns the REALs of a DECIMAL column's IN list into text, and spells 0.00001 as '1.0e-05'.
+ * That has another digit, and so is another partition than the one which INSERT wrote. If `value`
+ * may be such a text, this turns it back into the REAL and returns true. A strict table has no
+ * partitions that a large REAL wrote. */
+static bool restore_real(const struct vtabi_request *request, const struct model_column *column,
+                         sqlite3_value *value)
+{
+    const char *mark = request->table->binding->is_strict ? ".0e-" : ".0e";
+    return column->type->kind == MODEL_TYPE_DECIMAL && column->kind == MODEL_COLUMN_PARTITION_KEY &&
+           vtabi_value_get_text(value).len &&
+           strstr((const char *)sqlite3_value_text(value), mark) &&
+           sqlite3_value_numeric_type(value) == SQLITE_FLOAT;
+}
+
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
 static int fill_value_list(struct vtabi_request *request, const struct model_table *schema,
                            size_t index, sqlite3_value *in, struct base_err *err)
@@ -261,8 +275,11 @@ static int fill_value_list(struct vtabi_request *request, const struct model_tab
     if (!is_list)
         return add_operand(request, list, column, in, vtabi_plan_is_literal(request->plan, index),
                            err);
-    for (; sqlite_rc == SQLITE_OK && value; sqlite_rc = sqlite3_vtab_in_next(in, &value))
+    for (; sqlite_rc == SQLITE_OK && value; sqlite_rc = sqlite3_vtab_in_next(in, &value)) {
         BASE_TRY(add_operand(request, list, column, value, false, err));
+        if (restore_real(request, column, value))
+            BASE_TRY(add_operand(request, list, column, value, false, err));
+    }
     return BASE_OK;
 }
 

@@ -69,3 +69,13 @@ SELECT count(*) FROM zeros WHERE v IN (0, 5) AND allow_filtering = 1;
 UPDATE zeros SET v = 9 WHERE p = 0 AND c = 0;
 SELECT count(*) FROM zeros WHERE v = 9 AND allow_filtering = 1;
 SELECT c FROM zeros WHERE p = 0 ORDER BY c;
+-- The later terms of ORDER BY order the rows of both zeros together.
+CREATE VIRTUAL TABLE ties USING ringlet(keyspace='lab', p INT, k REAL, id INT, v INT, PRIMARY KEY (p, k, id));
+INSERT INTO ties VALUES (0, 0.0, 1, 1), (0, -0.0, 2, 2), (0, 0.0, 3, 3), (0, -0.0, 3, 4);
+SELECT group_concat(id) FROM (SELECT id FROM ties WHERE p = 0 AND k = 0 ORDER BY id LIMIT 3);
+SELECT group_concat(id) FROM (SELECT id FROM ties WHERE p = 0 ORDER BY k DESC, id DESC LIMIT 3);
+SELECT group_concat(v) FROM (SELECT v FROM ties WHERE p = 0 AND k = 0 AND id = 3 ORDER BY v LIMIT 3);
+-- SQLite spells a small REAL of an IN list with another digit than the DECIMAL key has.
+CREATE VIRTUAL TABLE small USING ringlet(keyspace='lab', k DECIMAL PRIMARY KEY);
+INSERT INTO small VALUES (0.00001), (1e-7), (1.5e-7), ('2.0e-9');
+SELECT count(*) FROM small WHERE k IN (0.00001, 1e-7, 1.5e-7, '2.0e-9', NULL, 9);
