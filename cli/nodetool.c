@@ -150,8 +150,7 @@ static int run_on_directory(const char *dir, const char *name, int argc, char **
         rc = node_open(&config, &node, err);
     }
 
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     rc = admin_run(node, NULL, name, (const char *const *)argv, (size_t)argc, json, err);
     node_release(node);
     return rc;

@@ -160,8 +160,7 @@ static int drain_all(struct lsm_store *store, enum urgency urgency, struct base_
             log->table ? drain_table(log->table, 0, urgency, first ? NULL : err) : BASE_OK;
         first = first ? first : rc;
     }
-    if (first != BASE_OK)
-        return first;
+    BASE_TRY(first);
     atomic_store(&changes->must_drain, false);
     if (atomic_exchange(&changes->is_failing, false))
         base_logf(store->options.log, BASE_LOG_INFO, "the change logs can be written again");

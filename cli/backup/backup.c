@@ -343,8 +343,7 @@ static int verify_backups(struct request *r, struct base_err *err)
     cli_progress_end();
     base_json_close_array(json);
 
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     base_json_u64(json, "backups", verify.backup_count);
     base_json_u64(json, "damaged", verify.bad_count);
@@ -411,8 +410,7 @@ static int prune_backups(struct request *r, struct base_err *err)
     cli_progress_end();
     base_json_close_array(json);
 
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     base_json_u64(json, "kept", prune.kept_count);
     base_json_u64(json, "freed_bytes", prune.freed_bytes);

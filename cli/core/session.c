@@ -20,8 +20,7 @@ int cli_open_session(const struct cli_options *options, struct node_config *conf
     BASE_TRY(node_open(config, &node, err));
     int rc = node_session_new(node, out, err);
     node_release(node);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     node_session_on_interrupt(*out, is_interrupted, NULL);
     if ((rc = node_wait_ready(*out, err)) != BASE_OK) {

@@ -124,8 +124,7 @@ int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
     int rc = driver_open(&shell->cql, &shell->config, err);
     if (rc == BASE_E_UNAUTHORIZED && !shell->config.user && !shell->config.ssl)
         return base_err_wrap(err, rc, "log in with -u and -p");
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     BASE_AUTO_ARENA(arena);
     rc = set_up_connection(shell, &arena, err);
     if (rc != BASE_OK)

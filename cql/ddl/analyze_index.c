@@ -525,7 +525,6 @@ int cqli_analyze_index(struct cqli_analysis *a)
     int rc = cqli_resolve_target_keyspace(a, &keyspace);
     if (rc == BASE_E_NOTFOUND && drop)
         return drop_index(a, NULL);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     return drop ? drop_index(a, keyspace) : create_index(a, keyspace);
 }

@@ -202,8 +202,7 @@ int cqli_analyze_type(struct cqli_analysis *a)
         a->out->nothing = true;
         return BASE_OK;
     }
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     a->out->change.name = a->statement->target.name;
     const struct model_user_type *old =

@@ -370,8 +370,7 @@ static int put_conditions(struct cqli_update *u, bool statics, struct base_buf *
         int rc = put_condition(u, c, to->ckey, out, &deferred);
         if (deferred)
             return defer_error(u, out, to);
-        if (rc != BASE_OK)
-            return rc;
+        BASE_TRY(rc);
         to->count++;
     }
     return BASE_OK;

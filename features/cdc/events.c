@@ -36,8 +36,7 @@ static int call_backend(struct cdci_feed_port *port, struct node_log_call *calls
     struct node_session *session = feed->session;
     const struct node_backend *backend;
     int rc = node_begin_request(session, err);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
     if (node_interrupted(session))
         return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
     do {

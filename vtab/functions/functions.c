@@ -366,17 +366,6 @@ static int timeuuid_function(struct call *call, struct base_err *err)
     return BASE_OK;
 }
 
-static int compute_token(const struct call *call, const struct model_schema *schema,
-                         const struct model_table *table, int64_t *token, struct base_err *err)
-{
-    const struct model_type **types;
-    BASE_AUTO_ARENA(arena);
-    return sql_list_types(&arena, schema, table, &types) == BASE_OK
-               ? vtabi_compute_token(schema, table, types, call->argc - 1, call->argv + 1, token,
-                                     err)
-               : base_err_no_memory(err, NULL);
-}
-
 /* Returns the token of the partition that the arguments name, or else its replicas. */
 static int locate_partition(struct call *call, bool wants_token, struct base_err *err)
 {
@@ -390,11 +379,18 @@ static int locate_partition(struct call *call, bool wants_token, struct base_err
     const struct base_slice name = vtabi_value_get_text(call->argv[0]);
     struct model_schema *schema = node_schema(site->node);
     const struct model_table *table = model_schema_resolve_table(schema, name, "", NULL);
-    int rc = table ? compute_token(call, schema, table, &token, err)
-                   : base_err_set(err, BASE_E_NOTFOUND,
-                                  "%s: table %.*s does not exist; ringlet_cql('DESCRIBE TABLES') "
-                                  "lists the tables",
-                                  call->name, BASE_SLICE_ARG(name));
+    const struct model_type **types;
+    BASE_AUTO_ARENA(arena);
+    int rc;
+    if (!table)
+        rc = base_err_set(err, BASE_E_NOTFOUND,
+                          "%s: table %.*s does not exist; ringlet_cql('DESCRIBE TABLES') lists the "
+                          "tables",
+                          call->name, BASE_SLICE_ARG(name));
+    else if (sql_list_types(&arena, schema, table, &types) != BASE_OK)
+        rc = base_err_no_memory(err, NULL);
+    else
+        rc = vtabi_compute_token(schema, table, types, call->argc - 1, call->argv + 1, &token, err);
 
     if (rc == BASE_OK && !wants_token)
         rc = admin_endpoints(site->node, schema, table->keyspace, token, &call->out, err);

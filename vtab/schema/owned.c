@@ -346,8 +346,7 @@ static int adopt_table(struct vtabi_table *table, const struct sql_definition *d
                             "%s; to delete the table and its rows, run SELECT ringlet_cql('DROP "
                             "TABLE " NODE_DEFAULT_KEYSPACE ".%.*s')",
                             base_err_text(err), BASE_SLICE_ARG(holder->name));
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     if (!is_own && !may_take_over(table, site, holder))
         return vtabi_registry_forget(table->host->db, table->schema, table->name, err);

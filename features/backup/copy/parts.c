@@ -131,8 +131,7 @@ static int open_worker(struct pool *pool, struct backupi_copy_worker *w, struct 
                                   : node_session_share_snapshot(copy->job->snapshot, copy->source,
                                                                 w->from, err);
     pthread_mutex_unlock(&pool->mutex);
-    if (rc != BASE_OK)
-        return rc;
+    BASE_TRY(rc);
 
     /* A copy that finds nothing to write must not succeed either if the target may be dropped. */
     BASE_TRY(
