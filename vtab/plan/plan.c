@@ -178,7 +178,7 @@ static bool try_partition_plan(struct planner *p)
     for (size_t i = 0; i < schema->partition_key_count; i++) {
         int column = p->binding->partition[i];
         bool in = use_key_equality(p, vtabi_find_equality(p, column));
-        p->reads_many_partitions |= in || vtabi_has_signed_zeros(schema->columns[i].type);
+        p->reads_many_partitions |= in || vtabi_has_twin_keys(&schema->columns[i]);
         append_text(p, i ? "," : "");
         append_column(p, column, in ? "=in" : "=");
     }

@@ -9,6 +9,12 @@ static inline bool vtabi_has_signed_zeros(const struct model_type *type)
 {
     return type->kind == MODEL_TYPE_DOUBLE || type->kind == MODEL_TYPE_FLOAT;
 }
+/* Returns true if one equality with this key column may match two keys (vtab/read/request.c). */
+static inline bool vtabi_has_twin_keys(const struct model_column *column)
+{
+    return vtabi_has_signed_zeros(column->type) ||
+           (column->type->kind == MODEL_TYPE_DECIMAL && column->kind == MODEL_COLUMN_PARTITION_KEY);
+}
 /* Returns the operator by which the node evaluates a term. */
 static inline enum model_filter_op vtabi_convert_op(enum vtabi_op op)
 {

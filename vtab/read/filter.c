@@ -12,12 +12,6 @@
 
 #define PUSHED_LIST_BYTES_MAX ((size_t)4 << 20) /* a longer IN list is evaluated by a scan */
 
-void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative)
-{
-    BASE_ASSERT(at < buf->len);
-    buf->data[at] = negative ? 0x80 : 0;
-}
-
 /* Returns the serialized 0.0 or -0.0 of a float or double. */
 static struct base_slice get_zero(const struct model_type *type, bool negative)
 {

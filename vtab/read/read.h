@@ -66,8 +66,6 @@ BASE_MUST int vtabi_filters_select(const struct vtabi_filter *filters, size_t co
                                    struct vtabi_row *row, struct base_err *err);
 /* Compares serialized values as the type does, except that -0.0 equals 0.0 as in SQL. */
 int vtabi_compare_values(const struct model_type *type, struct base_slice a, struct base_slice b);
-/* Sets the sign of the serialized zero that starts at offset `at` in the buffer. */
-void vtabi_set_zero_sign(struct base_buf *buf, size_t at, bool negative);
 
 /* Returns INVALID if a value for the hidden column ttl or writetime is neither NULL nor a number,
  * or if it looks like the present time in seconds or milliseconds. */
@@ -94,7 +92,7 @@ struct vtabi_request {
     const struct vtabi_table *table;
     const struct model_table *schema;
     const struct vtabi_plan *plan;
-    bool has_products; /* a key column may have several values, as with IN or a signed zero */
+    bool has_products; /* a key column may have several values, as with IN or twin keys */
     /* Storage for the serialized operands, for the keys of `parts` and for the bounds of
      * `ranges`. */
     struct base_buf values, keys, bounds;

@@ -116,8 +116,30 @@ static int add_span(struct vtabi_request *request, struct vtabi_value_list *list
     return BASE_OK;
 }
 
-/* Adds an equality's operand to the list, unless it equals no value of the column's type. A
- * floating-point zero adds both 0.0 and -0.0. */
+/* Returns true if the operand `in`, which is serialized as `value`, also stands for a second key.
+ * `twin` then receives that key, which has the same length.
+ *
+ * The twin of a floating-point zero has the other sign. The twin of a decimal lacks a last digit 0
+ * that SQLite has added: the text of the REAL 0.00001 in an IN list is '1.0e-05'. A decimal is
+ * serialized as a scale of four bytes and its digits, which take one byte here. */
+static bool make_twin(const struct model_type *type, sqlite3_value *in, struct base_slice value,
+                      uint8_t twin[8])
+{
+    if (type->kind != MODEL_TYPE_DECIMAL) {
+        base_put_be64(twin, value.len && value.data[0] ? 0 : UINT64_C(1) << 63);
+        return model_rank_is_signed_zero(type, value);
+    }
+
+    if (value.len != 5 || sqlite3_value_type(in) != SQLITE_TEXT ||
+        !strstr((const char *)sqlite3_value_text(in), ".0e"))
+        return false;
+    base_put_be32(twin, base_get_be32(value.data) - 1);
+    twin[4] = (uint8_t)((int8_t)value.data[4] / 10);
+    return true;
+}
+
+/* Adds an equality's operand and its twin to the list, unless the operand equals no value of the
+ * column's type. */
 static int add_operand(struct vtabi_request *request, struct vtabi_value_list *list,
                        const struct model_column *column, sqlite3_value *in, bool is_literal,
                        struct base_err *err)
@@ -128,21 +150,17 @@ static int add_operand(struct vtabi_request *request, struct vtabi_value_list *l
     BASE_TRY(vtabi_check_text_operand(request->table, column, in, is_literal, err));
     BASE_TRY(
         vtabi_convert_equality_operand(request->table, column, in, &request->values, &none, err));
-    if (!none)
-        BASE_TRY(add_span(request, list, at, err));
-
-    size_t len = request->values.len - at;
-    if (none || !vtabi_has_signed_zeros(column->type) ||
-        !model_rank_is_signed_zero(column->type, base_slice(request->values.data + at, len)))
+    if (none)
         return BASE_OK;
+    BASE_TRY(add_span(request, list, at, err));
 
-    vtabi_set_zero_sign(&request->values, at, false);
-    static const uint8_t zeros[8];
-    size_t other = request->values.len;
-    if (base_buf_put(&request->values, zeros, len) != BASE_OK)
+    uint8_t twin[8];
+    const struct base_slice value = base_slice(request->values.data + at, request->values.len - at);
+    if (!vtabi_has_twin_keys(column) || !make_twin(column->type, in, value, twin))
+        return BASE_OK;
+    if (base_buf_put(&request->values, twin, value.len) != BASE_OK)
         return base_err_no_memory(err, NULL);
-    vtabi_set_zero_sign(&request->values, other, true);
-    return add_span(request, list, other, err);
+    return add_span(request, list, at + value.len, err);
 }
 
 /* Sets *has_any if the statement's text has one of the `constructs` (vtab/sqlite/statement.h). The
@@ -246,20 +264,6 @@ static int check_assumed_row_value(const struct vtabi_request *request, struct b
         request->table->name);
 }
 
-/* SQLite turns the REALs of a DECIMAL column's IN list into text, and spells 0.00001 as '1.0e-05'.
- * That has another digit, and so is another partition than the one which INSERT wrote. If `value`
- * may be such a text, this turns it back into the REAL and returns true. A strict table has no
- * partitions that a large REAL wrote. */
-static bool restore_real(const struct vtabi_request *request, const struct model_column *column,
-                         sqlite3_value *value)
-{
-    const char *mark = request->table->binding->is_strict ? ".0e-" : ".0e";
-    return column->type->kind == MODEL_TYPE_DECIMAL && column->kind == MODEL_COLUMN_PARTITION_KEY &&
-           vtabi_value_get_text(value).len &&
-           strstr((const char *)sqlite3_value_text(value), mark) &&
-           sqlite3_value_numeric_type(value) == SQLITE_FLOAT;
-}
-
 /* Fills the list of key column `index` from its argument, which is a value or an IN list. */
 static int fill_value_list(struct vtabi_request *request, const struct model_table *schema,
                            size_t index, sqlite3_value *in, struct base_err *err)
@@ -275,11 +279,8 @@ static int fill_value_list(struct vtabi_request *request, const struct model_tab
     if (!is_list)
         return add_operand(request, list, column, in, vtabi_plan_is_literal(request->plan, index),
                            err);
-    for (; sqlite_rc == SQLITE_OK && value; sqlite_rc = sqlite3_vtab_in_next(in, &value)) {
+    for (; sqlite_rc == SQLITE_OK && value; sqlite_rc = sqlite3_vtab_in_next(in, &value))
         BASE_TRY(add_operand(request, list, column, value, false, err));
-        if (restore_real(request, column, value))
-            BASE_TRY(add_operand(request, list, column, value, false, err));
-    }
     return BASE_OK;
 }
 
@@ -426,7 +427,8 @@ static int convert_bound(struct vtabi_request *request, struct bound *bound, boo
     bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
     if (operand == MODEL_OPERAND_EXACT &&
         model_rank_is_signed_zero(column->type, base_buf_view(value)))
-        vtabi_set_zero_sign(value, 0, is_lower != strict); /* include or exclude both zeros */
+        value->data[0] =
+            is_lower != strict ? 0x80 : 0; /* the sign includes or excludes both zeros */
     return model_ckey_put_bound(column->type, column->descending, base_buf_view(value), 0,
                                 bound->bytes, err);
 }
@@ -723,7 +725,7 @@ void vtabi_request_prepare(struct vtabi_request *request, const struct vtabi_tab
 
     request->has_products = plan->in;
     for (size_t i = 0; has_keys && i < schema->partition_key_count + plan->prefix_count; i++)
-        request->has_products |= vtabi_has_signed_zeros(schema->columns[i].type);
+        request->has_products |= vtabi_has_twin_keys(&schema->columns[i]);
 }
 
 int vtabi_request_build(struct vtabi_request *request, sqlite3_value **argv, int *used,

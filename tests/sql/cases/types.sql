@@ -79,3 +79,6 @@ SELECT group_concat(v) FROM (SELECT v FROM ties WHERE p = 0 AND k = 0 AND id = 3
 CREATE VIRTUAL TABLE small USING ringlet(keyspace='lab', k DECIMAL PRIMARY KEY);
 INSERT INTO small VALUES (0.00001), (1e-7), (1.5e-7), ('2.0e-9');
 SELECT count(*) FROM small WHERE k IN (0.00001, 1e-7, 1.5e-7, '2.0e-9', NULL, 9);
+CREATE VIRTUAL TABLE pairs USING ringlet(keyspace='lab', k DECIMAL, p INT, PRIMARY KEY ((k, p)));
+INSERT INTO pairs VALUES (0.00005, 0), (-9e-6, 1), ('0.000050', 2), (0.00005, 2);
+SELECT count(*) FROM pairs WHERE (k, p) IN (SELECT * FROM (VALUES (0.00005, 0), (-9e-6, 1), ('0.000050', 2)));
