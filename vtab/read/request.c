@@ -116,30 +116,18 @@ static int add_span(struct vtabi_request *request, struct vtabi_value_list *list
     return BASE_OK;
 }
 
-/* Returns true if the operand `in`, which is serialized as `value`, also stands for a second key.
- * `twin` then receives that key, which has the same length.
- *
- * The twin of a floating-point zero has the other sign. The twin of a decimal lacks a last digit 0
- * that SQLite has added: the text of the REAL 0.00001 in an IN list is '1.0e-05'. A decimal is
- * serialized as a scale of four bytes and its digits, which take one byte here. */
-static bool make_twin(const struct model_type *type, sqlite3_value *in, struct base_slice value,
-                      uint8_t twin[8])
+/* Returns true if SQLite may have made this operand of a DECIMAL column from a REAL, and changed
+ * its digits. In an IN list, 0.00001 becomes the text '1.0e-05', and 7.0 may become 7. */
+static bool may_be_converted_real(sqlite3_value *in, bool is_literal)
 {
-    if (type->kind != MODEL_TYPE_DECIMAL) {
-        base_put_be64(twin, value.len && value.data[0] ? 0 : UINT64_C(1) << 63);
-        return model_rank_is_signed_zero(type, value);
-    }
-
-    if (value.len != 5 || sqlite3_value_type(in) != SQLITE_TEXT ||
-        !strstr((const char *)sqlite3_value_text(in), ".0e"))
-        return false;
-    base_put_be32(twin, base_get_be32(value.data) - 1);
-    twin[4] = (uint8_t)((int8_t)value.data[4] / 10);
-    return true;
+    if (sqlite3_value_type(in) == SQLITE_INTEGER)
+        return !is_literal && !sqlite3_value_frombind(in);
+    return sqlite3_value_type(in) == SQLITE_TEXT &&
+           strstr((const char *)sqlite3_value_text(in), ".0e");
 }
 
-/* Adds an equality's operand and its twin to the list, unless the operand equals no value of the
- * column's type. */
+/* Adds an equality's operand to the list, unless it equals no value of the column's type. It also
+ * adds the operand's twin, which is another key with an equal value, such as -0.0 for 0.0. */
 static int add_operand(struct vtabi_request *request, struct vtabi_value_list *list,
                        const struct model_column *column, sqlite3_value *in, bool is_literal,
                        struct base_err *err)
@@ -154,13 +142,22 @@ static int add_operand(struct vtabi_request *request, struct vtabi_value_list *l
         return BASE_OK;
     BASE_TRY(add_span(request, list, at, err));
 
-    uint8_t twin[8];
-    const struct base_slice value = base_slice(request->values.data + at, request->values.len - at);
-    if (!vtabi_has_twin_keys(column) || !make_twin(column->type, in, value, twin))
+    const bool is_decimal = column->type->kind == MODEL_TYPE_DECIMAL;
+    if (!vtabi_has_twin_keys(column) || (is_decimal && !may_be_converted_real(in, is_literal)))
         return BASE_OK;
-    if (base_buf_put(&request->values, twin, value.len) != BASE_OK)
-        return base_err_no_memory(err, NULL);
-    return add_span(request, list, at + value.len, err);
+
+    /* The candidate is the key that INSERT writes for that REAL, or the float of the other sign. */
+    const double real = sqlite3_value_double(in);
+    const struct model_sql_value twin = {MODEL_SQL_REAL, .real = is_decimal ? real : -real};
+    struct base_buf *values = &request->values;
+    const size_t end = values->len;
+    const int rc = model_value_from_sql(column->type, &twin, values, err);
+    if (rc != BASE_OK)
+        return rc == BASE_E_INVALID ? BASE_OK : rc;
+
+    const int order = vtabi_compare_values(column->type, base_slice(values->data + at, end - at),
+                                           base_slice(values->data + end, values->len - end));
+    return order == 0 ? add_span(request, list, end, err) : BASE_OK;
 }
 
 /* Sets *has_any if the statement's text has one of the `constructs` (vtab/sqlite/statement.h). The

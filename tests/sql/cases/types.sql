@@ -82,3 +82,10 @@ SELECT count(*) FROM small WHERE k IN (0.00001, 1e-7, 1.5e-7, '2.0e-9', NULL, 9)
 CREATE VIRTUAL TABLE pairs USING ringlet(keyspace='lab', k DECIMAL, p INT, PRIMARY KEY ((k, p)));
 INSERT INTO pairs VALUES (0.00005, 0), (-9e-6, 1), ('0.000050', 2), (0.00005, 2);
 SELECT count(*) FROM pairs WHERE (k, p) IN (SELECT * FROM (VALUES (0.00005, 0), (-9e-6, 1), ('0.000050', 2)));
+-- SQLite turns a whole REAL of a subquery into an integer. A rounded twin must not match.
+CREATE TABLE reals(k REAL);
+INSERT INTO reals VALUES (0.5), (7.0);
+INSERT INTO small VALUES (0.5), (7.0), ('9007199254740992.0');
+SELECT count(*) FROM small WHERE k IN (SELECT k FROM reals);
+SELECT count(*) FROM small WHERE k IN ('9007199254740993.0e0', '1.0e999');
+SELECT count(*) FROM small WHERE k = '7.0e0';
