@@ -65,12 +65,3 @@ DETACH lab;
 SELECT ringlet_close();
 SELECT ringlet_import('lab');
 SELECT * FROM lab.one WHERE a = 'x' AND b = 1;
--- The token of a key is that of the partition which INSERT writes. NUMERIC has one zero, and REAL has two.
-CREATE VIRTUAL TABLE zero USING ringlet(keyspace='lab', n NUMERIC, r REAL, PRIMARY KEY ((n, r)));
-INSERT INTO zero VALUES (-0.0, -0.0);
-SELECT ringlet_token('lab.zero', column1, column2) = ringlet_cql('SELECT token(n, r) AS t FROM lab.zero') ->> '$[0].t'
-  FROM (VALUES (-0.0, -0.0), ('-0.0', -0.0), (0, -0.0), (0, 0.0));
--- A REAL in a text key is spelled as SQLite spells it.
-CREATE VIRTUAL TABLE spelled USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, r REAL);
-INSERT INTO spelled SELECT column1, column1 FROM (VALUES (-0.0), (0.1 + 0.2), (1e100), (2.0));
-SELECT sum(ringlet_token('lab.spelled', r) = ringlet_token('lab.spelled', k)) FROM spelled WHERE allow_filtering = 1;

@@ -89,3 +89,12 @@ INSERT INTO small VALUES (0.5), (7.0), ('9007199254740992.0');
 SELECT count(*) FROM small WHERE k IN (SELECT k FROM reals);
 SELECT count(*) FROM small WHERE k IN ('9007199254740993.0e0', '1.0e999');
 SELECT count(*) FROM small WHERE k = '7.0e0';
+-- The token of a key is that of the partition which INSERT writes. NUMERIC has one zero, and REAL has two.
+CREATE VIRTUAL TABLE signs USING ringlet(keyspace='lab', n NUMERIC, r REAL, PRIMARY KEY ((n, r)));
+INSERT INTO signs VALUES (-0.0, -0.0);
+SELECT ringlet_token('lab.signs', column1, column2) = ringlet_cql('SELECT token(n, r) AS t FROM lab.signs') ->> '$[0].t'
+  FROM (VALUES (-0.0, -0.0), ('-0.0', -0.0), (0, -0.0), (0, 0.0));
+-- A REAL in a text key is spelled as SQLite spells it.
+CREATE VIRTUAL TABLE spelled USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, r REAL);
+INSERT INTO spelled SELECT column1, column1 FROM (VALUES (-0.0), (0.1 + 0.2), (1e100), (2.0));
+SELECT sum(ringlet_token('lab.spelled', r) = ringlet_token('lab.spelled', k)) FROM spelled WHERE allow_filtering = 1;
