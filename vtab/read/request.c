@@ -422,10 +422,12 @@ static int convert_bound(struct vtabi_request *request, struct bound *bound, boo
 
     bound->is_bounded = true;
     bound->strict = operand == MODEL_OPERAND_EXACT ? strict : is_lower;
+
+    /* A zero gets the sign that includes or excludes both zeros. */
     if (operand == MODEL_OPERAND_EXACT &&
         model_rank_is_signed_zero(column->type, base_buf_view(value)))
-        value->data[0] =
-            is_lower != strict ? 0x80 : 0; /* the sign includes or excludes both zeros */
+        value->data[0] = is_lower != strict ? 0x80 : 0;
+
     return model_ckey_put_bound(column->type, column->descending, base_buf_view(value), 0,
                                 bound->bytes, err);
 }
