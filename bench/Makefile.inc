@@ -18,6 +18,7 @@ EXTRA_DIST += \
 	bench/joins \
 	bench/live_migration \
 	bench/local_cluster.py \
+	bench/lossy_link \
 	bench/memory \
 	bench/neighbourbench \
 	bench/bulk_workloads \
