@@ -145,8 +145,7 @@ static void start_next_table(struct repli_log_handover *h)
 static bool has_receiver_adopted(const struct repli_log_handover *h, struct base_uuid log_id)
 {
     struct base_reader in = base_reader(base_buf_view(&h->receiver_logs));
-    struct repl_log_info info;
-    while (repl_log_info_get(&in, &info))
+    for (struct repl_log_info info; repl_log_info_get(&in, &info);)
         if (base_uuid_equal(info.id, log_id))
             return true;
     return false;

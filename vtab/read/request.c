@@ -561,8 +561,7 @@ __attribute__((noinline)) static int build_slices(struct vtabi_request *request,
 
     if (rc == BASE_OK)
         rc = finish_ranges(request, spans, count);
-    if (heap_spans)
-        free(heap_spans);
+    free(heap_spans);
     return rc;
 }
 

@@ -357,11 +357,8 @@ static bool is_same_key(const char *const *names, size_t count, const struct mod
 
 static bool has_keyword(const char *with, const char *keyword)
 {
-    struct base_slice text = base_slice_str(with), token;
-    while ((token = sql_next_token(&text)).len)
-        if (sql_token_is(token, keyword))
-            return true;
-    return false;
+    struct base_slice text = base_slice_str(with);
+    return sql_skip_past(&text, keyword);
 }
 
 /* Fails unless load->table already has the options that the caller has given. */
