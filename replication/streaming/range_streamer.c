@@ -441,12 +441,13 @@ static void handle_failure(struct repli_keyspace_scan *scan, int rc)
     if (rc == BASE_E_CORRUPT && fence_remaining_tokens(copy))
         return;
 
-    /* The scan warns only after many attempts, but a member that is down needs an operator. */
+    /* The scan warns only after many attempts, but a member that is down needs an operator. The
+     * message does not suggest its removal, because it may have the only copy of some writes. */
     const struct repl_outcome *outcome = &scan->read.outcome;
     if (rc == BASE_E_UNAVAILABLE && repli_now(scan->repl) >= scan->repl->streaming->warn_at_ns) {
         scan->repl->streaming->warn_at_ns = repli_now(scan->repl) + WARNING_INTERVAL_NS;
         base_logf(scan->repl->ports.log, BASE_LOG_WARN,
-                  "cannot fetch keyspace %.*s yet; start or remove the members that are down: %s",
+                  "cannot fetch keyspace %.*s yet; start the members that are down: %s",
                   BASE_SLICE_ARG(scan->keyspace), outcome->err.text);
     }
 
