@@ -1,6 +1,8 @@
 /* The operands of terms, and the indexes that serve them (terms.h). */
 #include "vtab/plan/terms.h"
 
+#include <math.h>
+
 #include "model/sql/time.h"
 #include "model/text/analyzer.h"
 
@@ -92,6 +94,17 @@ static void apply_affinity(const struct model_type *type, sqlite3_value *in,
         *out = (struct model_sql_value){.kind = MODEL_SQL_TEXT, .bytes = vtabi_value_get_text(in)};
 }
 
+/* Returns true if the operand of a VARINT or a DECIMAL is text that SQLite may have made from a
+ * REAL of 10^15 or more. SQLite converts the values of an IN list to text, so 1e15 + 1 can arrive
+ * as '1.0e+15', which is another number. A parameter that arrives as such is unchanged. */
+static bool is_rounded_real(const struct model_type *type, sqlite3_value *in)
+{
+    return (type->kind == MODEL_TYPE_DECIMAL || type->kind == MODEL_TYPE_VARINT) &&
+           sqlite3_value_type(in) == SQLITE_TEXT && !sqlite3_value_frombind(in) &&
+           sqlite3_strglob("*.*e+*", (const char *)sqlite3_value_text(in)) == 0 &&
+           fabs(sqlite3_value_double(in)) >= 1e15;
+}
+
 int vtabi_convert_operand(const struct vtabi_table *table, const struct model_column *column,
                           sqlite3_value *in, enum vtabi_comparison comparison,
                           enum model_operand *operand, struct base_buf *out, struct base_err *err)
@@ -102,8 +115,7 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct model_co
     /* An integer for an integer column needs no affinity, and is always a valid operand. */
     if (sqlite3_value_type(in) == SQLITE_INTEGER &&
         (type->kind == MODEL_TYPE_BIGINT || type->kind == MODEL_TYPE_INT)) {
-        sql =
-            (struct model_sql_value){.kind = MODEL_SQL_INTEGER, .integer = sqlite3_value_int64(in)};
+        sql = (struct model_sql_value){MODEL_SQL_INTEGER, .integer = sqlite3_value_int64(in)};
         return model_operand_from_sql(type, &sql, operand, out, err);
     }
 
@@ -112,6 +124,13 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct model_co
         vtabi_value_get_numeric(in, &sql);
     else
         apply_affinity(type, in, &sql);
+
+    if (comparison == VTABI_EQUALITY && is_rounded_real(type, in))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s.%.*s: SQLite may have rounded a REAL to %s: give the number as "
+                            "text, without an exponent or with a capital E",
+                            table->name, BASE_SLICE_ARG(column->name), sqlite3_value_text(in));
+
     const int rc = vtabi_locate_operand(type, format == SQL_FORMAT_DATETIME,
                                         vtabi_get_value_check(table->binding, format), &sql,
                                         comparison, operand, out, err);
@@ -124,7 +143,7 @@ int vtabi_convert_equality_operand(const struct vtabi_table *table,
                                    const struct model_column *column, sqlite3_value *in,
                                    struct base_buf *out, bool *none, struct base_err *err)
 {
-    enum model_operand operand;
+    enum model_operand operand = MODEL_OPERAND_NONE;
     size_t from = out->len;
     int rc = vtabi_convert_operand(table, column, in, VTABI_EQUALITY, &operand, out, err);
     *none = operand != MODEL_OPERAND_EXACT;

@@ -63,7 +63,8 @@ int vtabi_alternative_storage_class(const struct vtabi_table *table,
                                     const struct model_column *column);
 /* Returns true if different SQL values can stand for the same value of the column. */
 bool vtabi_has_several_forms(const struct vtabi_table *table, const struct model_column *column);
-/* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). */
+/* Applies the column's affinity to `in`, and then calls vtabi_locate_operand(). It returns INVALID
+ * if a VARINT or a DECIMAL is to equal text that may be a rounded REAL, such as '1.0e+15'. */
 BASE_MUST int vtabi_convert_operand(const struct vtabi_table *table,
                                     const struct model_column *column, sqlite3_value *in,
                                     enum vtabi_comparison comparison, enum model_operand *operand,

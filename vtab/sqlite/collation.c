@@ -215,16 +215,9 @@ static int locate(const struct model_type *type, const struct model_sql_value *i
     if (get_text_ordered_range(type))
         return locate_time(type, in, is_valid, operand, out, err);
 
-    const size_t start = out->len;
     BASE_TRY(model_operand_from_sql(type, in, operand, out, err));
-    if (*operand != MODEL_OPERAND_ABOVE_ALL) {
-        /* A column accepts 'Inf', but SQLite compares it as text, which follows every number. */
-        if (in->kind == MODEL_SQL_TEXT && model_type_traits[type->kind]->sql == MODEL_SQL_REAL) {
-            *operand = MODEL_OPERAND_ABOVE_ALL;
-            out->len = start;
-        }
+    if (*operand != MODEL_OPERAND_ABOVE_ALL)
         return BASE_OK;
-    }
 
     if (type->kind == MODEL_TYPE_TIMEUUID)
         return locate_among_timeuuids(in, is_after, is_valid, operand, out, err);
@@ -254,6 +247,11 @@ int vtabi_locate_operand(const struct model_type *type, bool is_datetime, model_
         return base_err_set(err, BASE_E_INVALID,
                             "many time UUIDs have the same time: use a range, or compare "
                             "ringlet_timeuuid_time(column) COLLATE ringlet_datetime");
+
+    /* A column accepts 'Inf', but SQLite takes it for text, which follows every number. */
+    if (model_type_traits[type->kind]->sql == MODEL_SQL_REAL && sql.kind == MODEL_SQL_TEXT &&
+        *operand != MODEL_OPERAND_ABOVE_ALL)
+        return base_err_set(err, BASE_E_INVALID, "'Inf' compares as text: write 9e999 or -9e999");
 
     if (comparison == VTABI_EQUALITY || is_valid)
         return BASE_OK;

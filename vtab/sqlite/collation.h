@@ -19,8 +19,8 @@ enum vtabi_comparison {
  * model_operand_from_sql() does, and appends the serialized value, if there is one, to `out`.
  * Times, dates and time UUIDs compare with each other by the millisecond, and a prefix such as
  * '2026-02' sorts before the values that begin with it. Returns INVALID if `check`
- * refuses the operand, if a range has an operand of another type, or if an equality compares a time
- * UUID with a time, which many keys may equal. */
+ * refuses the operand, if a range has an operand of another type, if a float is compared with the
+ * text 'Inf', or if an equality compares a time UUID with a time, which many keys may equal. */
 BASE_MUST int vtabi_locate_operand(const struct model_type *type, bool is_datetime,
                                    model_sql_check *check, const struct model_sql_value *in,
                                    enum vtabi_comparison comparison, enum model_operand *operand,

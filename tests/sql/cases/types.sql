@@ -98,3 +98,11 @@ SELECT ringlet_token('lab.signs', column1, column2) = ringlet_cql('SELECT token(
 CREATE VIRTUAL TABLE spelled USING ringlet(keyspace='lab', k TEXT PRIMARY KEY, r REAL);
 INSERT INTO spelled SELECT column1, column1 FROM (VALUES (-0.0), (0.1 + 0.2), (1e100), (2.0));
 SELECT sum(ringlet_token('lab.spelled', r) = ringlet_token('lab.spelled', k)) FROM spelled WHERE allow_filtering = 1;
+-- An IN list turns a large REAL into text with fewer digits, which must not reach the neighbouring key.
+CREATE VIRTUAL TABLE large USING ringlet(keyspace='lab', k VARINT, c VARINT, v DECIMAL, PRIMARY KEY (k, c));
+INSERT INTO large VALUES ('100000000000000000', '100000000000000000', '100000000000000000'), (1, 1, '1.5e+21');
+DELETE FROM large WHERE k IN (1e17, 99) AND c = 1;
+DELETE FROM large WHERE k = '100000000000000000' AND c IN (SELECT 1e17 UNION ALL SELECT 99);
+SELECT count(*) FROM large WHERE k = '100000000000000000' AND v IN (1e17, 99);
+SELECT count(*) FROM large WHERE k IN ('1.0E+17', '1e+17', '1.0e+0') AND c < '1.5e+21';
+SELECT count(*) FROM large WHERE k = 1 AND v IN ('1.5E+21', 99);

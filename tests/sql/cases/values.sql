@@ -25,10 +25,12 @@ SELECT row ->> 'd' = 9e999 FROM ringlet_query('SELECT d FROM lab.r WHERE p = 1 L
 SELECT min(row ->> 'f') = -9e999 FROM ringlet_scan('lab.r');
 UPDATE r SET l = '[9e999]', d = 'Inf', f = '-9.0e+999' WHERE p = 1 AND k = 7;
 SELECT l, d, f FROM r WHERE p = 1 AND k = 7;
--- In a comparison, 'Inf' is text, whether Ringlet or SQLite evaluates it.
+-- SQLite compares 'Inf' as text, so Ringlet refuses it. It does not see an IN list for a column outside the key.
 SELECT count(*) FROM r WHERE p = 1 AND k = 7 AND d = 'Inf';
 SELECT count(*) FROM r WHERE p = 1 AND k = 7 AND f IN ('-Inf', '-Infinity');
-SELECT d = 'Inf', d < 'Inf' FROM r WHERE p = 1 AND k = '7' AND d < 'Inf' AND d <> 'Inf' AND d = '9e999';
+SELECT count(*) FROM r WHERE p = 1 AND k > '-Infinity';
+SELECT count(*) FROM r WHERE p = 1 AND k IN ('Inf', 7);
+SELECT d = 9e999 FROM r WHERE p = 1 AND k = '7' AND d = '9e999';
 SELECT k FROM r WHERE p = 2;
 SELECT count(*) FROM r WHERE p = 2 AND k > 0;
 INSERT INTO r(p, k, d) VALUES (1, 1, 'NaN');
