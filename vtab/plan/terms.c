@@ -128,7 +128,7 @@ int vtabi_convert_operand(const struct vtabi_table *table, const struct model_co
     if (comparison == VTABI_EQUALITY && is_rounded_real(type, in))
         return base_err_set(err, BASE_E_INVALID,
                             "%s.%.*s: SQLite may have rounded a REAL to %s: give the number as "
-                            "text, without an exponent or with a capital E",
+                            "text, spelled as the column returns it",
                             table->name, BASE_SLICE_ARG(column->name), sqlite3_value_text(in));
 
     const int rc = vtabi_locate_operand(type, format == SQL_FORMAT_DATETIME,
