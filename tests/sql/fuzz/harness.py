@@ -27,6 +27,7 @@ REFUSAL = re.compile("|".join([
     "the bound of a range must be",  # The operand is not of the column's type.
     "many time UUIDs have the same time",  # An equality compares a time UUID with a time.
     "'Inf' compares as text",  # SQLite would not match the infinity that a column stores for this text.
+    "SQLite may have rounded a REAL",  # Text such as '1.0e+30' is compared with a VARINT or a DECIMAL.
     "a number is not a time",  # This and the next two are the rules of strict tables.
     "this number may have been rounded",
     "SQLite may compare without the column's type",
