@@ -108,7 +108,7 @@ PARTS = {
 project = html_title = "Ringlet"
 extensions = ["myst_parser"]
 root_doc = "README"
-exclude_patterns = ["build*", "_build", "findings", "try", "**/node_modules", "**/.*"]
+exclude_patterns = ["build*", "_build", "try", "**/node_modules", "**/.*"]
 suppress_warnings = ["toc.not_included", "misc.highlighting_failure"]
 myst_heading_anchors = 4  # named as GitHub names them
 html_theme = "furo"

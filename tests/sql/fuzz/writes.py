@@ -332,8 +332,8 @@ class WriteBuilder(QueryBuilder):
         value = f"({subquery})"
         if rounds_long_numbers(column):
             value = f"(SELECT copied FROM (SELECT {value} AS copied) WHERE length(copied) <= {EXACT_DIGITS})"
-        # The call of abs() makes SQLite undo the statement if the subquery fails. See
-        # findings/a-failed-virtual-read-keeps-earlier-writes.sh.
+        # The call of abs() makes SQLite undo the statement if the subquery fails. Inside a transaction, SQLite 3.53
+        # otherwise keeps the rows that a statement wrote before its virtual table failed.
         return WRITE, (f"UPDATE {table.name} SET {column.name} = coalesce({value}, {column.name})"
                        f" WHERE abs(id) % 8 = {self.pick(range(8))}")
 
