@@ -34,7 +34,7 @@ zlib1g-dev header zlib.h"
 build_packages="$(echo "$build_requirements" | sed 's/ .*//') sqlite3"
 # The names carry no version, because each release of Debian has different versions of LLVM.
 test_packages="check faketime gdb mold musl-tools python3 python3-venv iproute2 procps curl gnutls-bin openssl
-bzip2 ca-certificates e2fsprogs git spin clang clang-format clang-tools libclang-rt-dev"
+bzip2 ca-certificates e2fsprogs git spin clang clang-format clang-tidy clang-tools libclang-rt-dev shellcheck"
 node_packages="nodejs npm libnode-dev"
 # Only `./runtests packages` needs these.
 packaging_packages="debhelper lintian mmdebstrap python3-yaml skopeo"

@@ -13,6 +13,7 @@ dist_check_SCRIPTS += \
 	tests/lint/layout \
 	tests/lint/locks \
 	tests/lint/must_fail \
+	tests/lint/new_files \
 	tests/lint/paths \
 	tests/lint/safeguards \
 	tests/lint/sqlite_version \
@@ -36,4 +37,5 @@ TESTS += \
 	tests/lint/sqlite_version \
 	tests/lint/stack \
 	tests/lint/symbols
+EXTRA_DIST += tests/lint/linters
 EXTRA_DIST += tests/lint/dependencies.list tests/lint/modules.list tests/lib/count_cases .ci/setup.sh .clang-format .gitignore
