@@ -499,15 +499,24 @@ static int wait_for_memtable_space(struct lsm_store *store, struct base_err *err
     return BASE_OK;
 }
 
-/* Applies the mutations of one log record, except those of dropped tables and those already
- * flushed. */
-static int apply_record(struct lsm_store *store, uint64_t position, struct base_slice group,
-                        struct base_err *err)
+/* A read-only store cannot flush. Its writer's limit bounds the memtables. */
+static bool needs_flush(struct lsm_store *store)
 {
-    struct base_reader in = base_reader(group);
-    while (base_reader_left(&in)) {
+    return !store->options.read_only &&
+           atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed) >
+               store->flush_threshold;
+}
+
+/* Applies the mutations of a log record, except those of dropped tables and those already flushed.
+ * Stops early once the memtables have grown by a quarter of their limit. */
+static int apply_mutations(struct lsm_store *store, uint64_t position, struct base_reader *in,
+                           struct base_err *err)
+{
+    const uint64_t used_max = store->memtable_bytes + store->options.memtable_size_max / 4;
+    while (base_reader_left(in) &&
+           (store->options.read_only || store->memtable_bytes <= used_max)) {
         struct model_mutation m;
-        if (!model_mutation_decode(&in, &m))
+        if (!model_mutation_decode(in, &m))
             return base_err_set(err, BASE_E_CORRUPT, "malformed mutation");
         struct lsm_table *table = lsmi_table_lookup(store, m.table_id);
         if (!table)
@@ -519,23 +528,27 @@ static int apply_record(struct lsm_store *store, uint64_t position, struct base_
     return BASE_OK;
 }
 
+/* A record may need more memory than the memtables have, so they can be flushed in its middle. That
+ * is safe, because replay_position is still its beginning: after a crash, all of it is applied
+ * again. Nothing reads a store that writes until its replay has ended. */
 static int replay_group(void *ctx, uint64_t position, struct base_slice group, struct base_err *err)
 {
     struct lsm_store *store = ctx;
+    struct base_reader in = base_reader(group);
 
-    lsmi_change_begin(store, group.len);
-    const int rc = apply_record(store, position, group, err);
-    lsmi_change_end(store);
-    BASE_TRY(rc);
+    store->replay_position = position;
+    do {
+        lsmi_change_begin(store, base_reader_left(&in));
+        const int rc = apply_mutations(store, position, &in, err);
+        lsmi_change_end(store);
+        BASE_TRY(rc);
 
-    /* where a replay would resume */
-    store->replay_position = position + lsmi_record_size(group.len);
-    if (store->options.read_only) /* it cannot flush; the size of the log bounds its memtables */
-        return BASE_OK;
-    uint64_t used = atomic_load_explicit(&store->memtable_bytes, memory_order_relaxed);
-    return BASE_UNLIKELY(used > atomic_load(&store->flush_threshold))
-               ? wait_for_memtable_space(store, err)
-               : BASE_OK;
+        if (!base_reader_left(&in))
+            store->replay_position = position + lsmi_record_size(group.len);
+        if (BASE_UNLIKELY(needs_flush(store)))
+            BASE_TRY(wait_for_memtable_space(store, err));
+    } while (base_reader_left(&in));
+    return BASE_OK;
 }
 
 static int capture_group(void *ctx, uint64_t position, struct base_slice group,

@@ -7,9 +7,9 @@
  *  3. A row whose `head` is NULL and a partition without any version are invisible to readers. A
  *     rollback leaves these behind.
  *  4. The bytes reachable from a version are immutable, so readers use them without the lock.
- *
- * An update merges the incoming row with the newest version (model_row_merge()), so a reader finds
- * a single encoded row however often the row was written. */
+ *  5. A write merges only those parts of a row that are small, or not much larger than what it has
+ *     merged so far. Parts thus grow geometrically. Writes of n bytes in all take O(n log n) bytes,
+ *     whatever the size of the row, and most rows are whole. */
 #include "lsm/memtable/memtable.h"
 #include "lsm/core/large_rows.h"
 #include "lsm/memtable/sketches.h"
@@ -22,6 +22,7 @@ struct lsmi_mt_undo {
 };
 
 #define ROW_SIZE_MAX ((size_t)1 << 30)
+enum { SMALL_PART_SIZE = 256 };
 
 struct lsmi_memtable *lsmi_memtable_new(unsigned shard_count, _Atomic uint64_t *size_total,
                                         struct model_indexer *indexer)
@@ -142,14 +143,16 @@ static struct lsmi_mt_row *find_or_add_row(struct lsmi_mt_shard *shard,
     return row;
 }
 
-/* Pushes a copy of `bytes` as the newest version of the chain at *slot. */
+/* Pushes a copy of `bytes` as the newest version of the chain at *slot. `rest` may be NULL. */
 static int version_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
-                        struct lsmi_row_version **slot, const void *bytes, size_t len)
+                        struct lsmi_row_version **slot, const void *bytes, size_t len,
+                        const struct lsmi_row_version *rest)
 {
     struct lsmi_mt_undo *undo = NULL;
     if (mt->shard_count == 1 && !(undo = base_arena_alloc(&shard->arena, sizeof *undo)))
         return BASE_E_NOMEM;
-    struct lsmi_row_version *version = base_arena_alloc(&shard->arena, sizeof *version + len);
+    struct lsmi_row_version *version =
+        base_arena_alloc(&shard->arena, sizeof *version + len + (rest ? sizeof(void *) : 0));
     if (!version)
         return BASE_E_NOMEM;
 
@@ -157,7 +160,10 @@ static int version_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, u
     version->seq = seq;
     version->prev = *slot;
     version->len = (uint32_t)len;
+    version->total_len = (uint32_t)len + (rest ? rest->total_len : 0);
     memcpy(version->bytes, bytes, len);
+    if (rest)
+        memcpy(version->bytes + len, &rest, sizeof(void *));
     *slot = version;
 
     if (undo) {
@@ -167,31 +173,51 @@ static int version_push(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, u
     return BASE_OK;
 }
 
-/* Merges `row` with the newest version at *slot and pushes the result as a new version. */
+static size_t count_parts(const struct lsmi_row_version *version)
+{
+    size_t count = 0;
+    for (; version; version = lsmi_row_version_get_rest(version))
+        count++;
+    return count;
+}
+
+/* Pushes a version that adds `row` to the newest one at *slot (invariant 5). */
 static int merge_row_version(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard, uint64_t seq,
                              struct lsmi_row_version **slot, struct base_slice row)
 {
     if (!*slot)
-        return version_push(mt, shard, seq, slot, row.data, row.len);
-    struct base_slice versions[2] = {{(*slot)->bytes, (*slot)->len}, row};
+        return version_push(mt, shard, seq, slot, row.data, row.len, NULL);
+
+    struct base_slice parts[LSMI_ROW_PARTS_MAX + 1];
+    size_t count = 0, len = row.len;
+    const struct lsmi_row_version *rest = *slot;
+    const bool merges_all =
+        len + rest->total_len > ROW_SIZE_MAX || count_parts(rest) == LSMI_ROW_PARTS_MAX;
+    while (rest && (merges_all || rest->len <= SMALL_PART_SIZE || rest->len / 2 <= len)) {
+        parts[count++] = base_slice(rest->bytes, rest->len);
+        len += rest->len;
+        rest = lsmi_row_version_get_rest(rest);
+    }
+    parts[count++] = row;
+
     base_buf_reset(&shard->scratch);
-    BASE_TRY(model_row_merge(versions, 2, MODEL_DELETION_NONE, &shard->scratch));
+    BASE_TRY(model_row_merge(parts, count, MODEL_DELETION_NONE, &shard->scratch));
     if (shard->scratch.len == 0) /* an empty merge result needs no version */
         return BASE_OK;
-    return version_push(mt, shard, seq, slot, shard->scratch.data, shard->scratch.len);
+    return version_push(mt, shard, seq, slot, shard->scratch.data, shard->scratch.len, rest);
 }
 
 /* Records the row whose newest version is `version`, which may be NULL, if it is large. */
 static void note_row_size(struct lsmi_mt_shard *shard, struct base_slice pkey,
                           const struct lsmi_row_version *version)
 {
-    if (BASE_LIKELY(!version || version->len <= LSMI_LARGE_ROW_SIZE))
+    if (BASE_LIKELY(!version || version->total_len <= LSMI_LARGE_ROW_SIZE))
         return;
 
     base_buf_fini(&shard->scratch); /* the memtable's size does not include it */
     shard->large_row_tokens |= lsmi_get_token_bit(pkey);
-    if (version->len > shard->large_row_size_max)
-        shard->large_row_size_max = version->len;
+    if (version->total_len > shard->large_row_size_max)
+        shard->large_row_size_max = version->total_len;
 }
 
 /* Extends the bounds of the memtable's times. Writers of other shards may do so concurrently. */
@@ -245,7 +271,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
             memcpy(&old, extra->deletion->bytes, sizeof old);
             deletion = model_deletion_max(old, deletion);
         }
-        BASE_TRY(version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion));
+        BASE_TRY(version_push(mt, shard, seq, &extra->deletion, &deletion, sizeof deletion, NULL));
     }
 
     if (m->static_row.len) {
@@ -268,7 +294,7 @@ static int apply_partition_data(struct lsmi_memtable *mt, struct lsmi_mt_shard *
         if (!(list = lsmi_mt_run_push(&shard->arena, list, &range)))
             return BASE_E_NOMEM;
     }
-    return version_push(mt, shard, seq, &extra->ranges, &list, sizeof list);
+    return version_push(mt, shard, seq, &extra->ranges, &list, sizeof list, NULL);
 }
 
 /* Removes the versions added by a mutation that failed partway, which are those with sequence
@@ -463,6 +489,7 @@ static void chain_check(const struct lsmi_row_version *version, uint64_t seq)
     for (; version; version = version->prev) {
         BASE_ASSERT(version->seq <= seq);
         BASE_ASSERT(!version->prev || version->prev->seq <= version->seq);
+        BASE_ASSERT(count_parts(version) <= LSMI_ROW_PARTS_MAX);
     }
 }
 

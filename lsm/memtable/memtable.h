@@ -5,8 +5,7 @@
  * has a lock, an arena and a sequence number. A mutation is applied atomically under its shard's
  * write lock and receives one sequence number. Older versions of everything it changes are retained
  * (MVCC). A reader that has recorded the shard's sequence number thus sees a stable snapshot,
- * although it holds the read lock for only one page of rows at a time. Returned bytes remain valid
- * for the lifetime of the memtable. */
+ * although it holds the read lock for only one page of rows at a time. */
 #ifndef LSM_MEMTABLE_MEMTABLE_H
 #define LSM_MEMTABLE_MEMTABLE_H
 
@@ -25,13 +24,33 @@ struct lsm_overlay;
 enum { LSMI_SHARDS_MAX = 8, LSMI_PAGE_ROWS_FIRST = 8, LSMI_PAGE_ROWS = 64 };
 
 /* One version of a row, partition tombstone or other mutable value, as of `seq`. Versions are
- * chained newest first. */
+ * chained newest first.
+ *
+ * A small write to a large row does not copy it. The version then has only a part of the row, and
+ * a pointer to its `rest`, an older version, follows the bytes. The row is the merge of both. */
 struct lsmi_row_version {
     uint64_t seq;
     struct lsmi_row_version *prev;
     uint32_t len;
+    uint32_t total_len; /* including the rest */
     uint8_t bytes[];
 };
+enum { LSMI_ROW_PARTS_MAX = 24 }; /* of one version, including its own bytes */
+
+static inline bool lsmi_row_version_is_whole(const struct lsmi_row_version *version)
+{
+    return version->len == version->total_len;
+}
+/* Returns the rest of a version, or NULL if it is whole. */
+static inline const struct lsmi_row_version *
+lsmi_row_version_get_rest(const struct lsmi_row_version *version)
+{
+    const void *rest = NULL;
+    if (!lsmi_row_version_is_whole(version))
+        memcpy(&rest, version->bytes + version->len, sizeof rest);
+    return rest;
+}
+
 struct lsmi_mt_row {
     struct lsmi_btree_item item;   /* keyed by clustering key */
     struct lsmi_row_version *head; /* encoded row; NULL if rolled back */
@@ -168,8 +187,8 @@ bool lsmi_overlay_get_row_span(const struct model_source *source, struct base_sl
 /* Reading. */
 
 /* A source (partition iterator) over a memtable, allocated by the caller. The memtable, `cmd` and
- * everything that `cmd` points to must outlive it. Closing it frees nothing, so the struct can be
- * reused; lsmi_mt_source_fini() frees its memory. */
+ * everything that `cmd` points to must outlive it. A closed source can be reused, and
+ * lsmi_mt_source_fini() frees its memory. */
 struct lsmi_mt_source {
     struct model_source source;
     struct lsmi_memtable *mt;
@@ -185,6 +204,8 @@ struct lsmi_mt_source {
      * an insert has invalidated the cursor. */
     uint32_t part_count;
     struct model_partition head; /* its key, tombstone and static row */
+    const struct lsmi_row_version *static_row;
+    struct base_buf merged_row, merged_static_row; /* for versions that are not whole */
     /* The partition's range tombstones, as markers. */
     struct base_arena arena;
     struct model_marker *markers;
@@ -205,6 +226,7 @@ struct lsmi_mt_source {
     uint32_t row_count; /* Like `part_count`, for the partition's tree of rows and `row_cursor`. */
     bool page_more;     /* the slice may have rows after this page */
     unsigned page_at, page_count;
+    /* If a row is not whole, its length here is 0, and its data is the struct lsmi_row_version. */
     struct model_keyed_row page[LSMI_PAGE_ROWS];
 };
 /* Opens a source for `cmd` on the memtable's current state. Returns false if the memtable has no

@@ -15,8 +15,9 @@ struct lsmi_mt_vector {
     const uint8_t *value; /* serialized, usable, and of the index's dimensions */
 };
 
-/* Lists the row's newest vector in each index whose column the encoded row `written` sets. Call it
- * under the shard's write lock, after merging `written` into `row`. Fails with CORRUPT or NOMEM. */
+/* Lists the vector of the row's newest part in each index whose column the encoded row `written`
+ * sets. Call it under the shard's write lock, after merging `written` into that part. Fails with
+ * CORRUPT or NOMEM. */
 BASE_MUST int lsmi_mt_sketches_add(struct lsmi_memtable *mt, struct lsmi_mt_shard *shard,
                                    const struct lsmi_mt_partition *partition,
                                    const struct lsmi_mt_row *row, struct base_slice written);

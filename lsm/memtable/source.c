@@ -32,6 +32,22 @@ static const struct lsmi_row_version *find_visible_version(const struct lsmi_row
     return version;
 }
 
+/* Sets *row to the row of a version that is not whole, which it stores in `merged`. */
+static int merge_parts(const struct lsmi_row_version *version, struct base_buf *merged,
+                       struct base_slice *row)
+{
+    struct base_slice parts[LSMI_ROW_PARTS_MAX];
+    size_t count = 0;
+    for (; version; version = lsmi_row_version_get_rest(version))
+        parts[count++] = base_slice(version->bytes, version->len);
+
+    base_buf_reset(merged);
+    merged->len_max = SIZE_MAX / 2; /* the parts bound it */
+    BASE_TRY(model_row_merge(parts, count, MODEL_DELETION_NONE, merged));
+    *row = base_buf_view(merged);
+    return BASE_OK;
+}
+
 static void shard_lock(struct lsmi_mt_source *src)
 {
     if (src->mt->shard_count > 1)
@@ -61,7 +77,9 @@ static inline void page_add(struct lsmi_mt_source *src, struct lsmi_mt_row *row)
     if (!version)
         return;
     src->page[src->page_count].ckey = lsmi_btree_key(&row->item);
-    src->page[src->page_count].row = base_slice(version->bytes, version->len);
+    src->page[src->page_count].row = BASE_LIKELY(lsmi_row_version_is_whole(version))
+                                         ? base_slice(version->bytes, version->len)
+                                         : base_slice(version, 0);
     src->page_count++;
     __builtin_prefetch(version->bytes + version->len - 1);
 }
@@ -308,7 +326,11 @@ static int source_next(struct model_source *base, struct model_item *out, struct
                 *out = (struct model_item){
                     .kind = MODEL_ITEM_ROW, .ckey = ckey, .row = src->page[src->page_at].row};
                 src->page_at++;
-                return BASE_OK;
+                if (BASE_LIKELY(out->row.len))
+                    return BASE_OK;
+                const int rc =
+                    merge_parts((const void *)out->row.data, &src->merged_row, &out->row);
+                return rc == BASE_OK ? rc : base_err_explain(err, rc, "memtable");
             }
         }
 
@@ -348,7 +370,8 @@ static size_t count_rows_before(const struct lsmi_mt_source *src, size_t count,
     return from;
 }
 
-/* Returns the simple or the rejected rows that come next in the page, up to the next marker. */
+/* Returns the simple or the rejected rows that come next in the page, up to the next marker. A row
+ * that is not whole appears empty, and so is neither. */
 static int source_batch(struct model_source *base, const struct model_batch_limits *limits,
                         struct model_batch *out, struct base_err *err)
 {
@@ -403,13 +426,12 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
     src->page_more = false;
 
     *runs = NULL;
+    src->static_row = NULL;
     if (part->extra) {
         const struct lsmi_row_version *version = find_visible_version(part->extra->deletion, seq);
         if (version)
             memcpy(&src->head.deletion, version->bytes, sizeof src->head.deletion);
-        version = find_visible_version(part->extra->static_row, seq);
-        if (version)
-            src->head.static_row = base_slice(version->bytes, version->len);
+        src->static_row = find_visible_version(part->extra->static_row, seq);
         version = find_visible_version(part->extra->ranges, seq);
         if (version && src->cmd->slices.count)
             memcpy(runs, version->bytes, sizeof *runs);
@@ -419,12 +441,17 @@ static void partition_load(struct lsmi_mt_source *src, struct lsmi_mt_partition 
         page_fill(src, true);
 }
 
-/* Computes the markers of a partition after partition_load(), and skips leading slices without rows
- * if the partition has nothing else to return. Called without the lock. Sets *any to false if the
- * partition has no data for the command. */
+/* Computes the static row and the markers of a partition after partition_load(), and skips leading
+ * slices without rows if the partition has nothing else to return. Called without the lock. Sets
+ * *any to false if the partition has no data for the command. */
 static int partition_open(struct lsmi_mt_source *src, const struct lsmi_mt_run *runs, bool *any)
 {
     const struct model_slices *slices = &src->cmd->slices;
+    if (src->static_row && lsmi_row_version_is_whole(src->static_row))
+        src->head.static_row = base_slice(src->static_row->bytes, src->static_row->len);
+    else if (src->static_row)
+        BASE_TRY(merge_parts(src->static_row, &src->merged_static_row, &src->head.static_row));
+
     base_arena_reset(&src->arena);
     if (runs)
         BASE_TRY(lsmi_mt_run_get_markers(runs, NULL, slices->ranges[0].lo,
@@ -515,20 +542,23 @@ static int source_partition(struct model_source *base, struct model_partition *o
     return BASE_OK;
 }
 
-/* Appends a row unless it has no visible version. `key` has the key of its partition. */
-static inline void gather_row(const struct lsmi_mt_row *row, uint64_t seq,
+/* Appends a row unless it has no visible version. `key` has the key of its partition. Returns false
+ * if the row is not whole. */
+static inline bool gather_row(const struct lsmi_mt_row *row, uint64_t seq,
                               const struct model_entry *key, struct model_entries *list)
 {
     const struct lsmi_row_version *version = find_visible_version(row->head, seq);
     if (!version)
-        return;
+        return true;
     model_entry_set_row(&list->items[list->count++], key, lsmi_btree_key(&row->item),
                         base_slice(version->bytes, version->len),
                         model_entry_flags_are_permanent(version->bytes[0]));
     list->size_bytes += version->len;
+    return lsmi_row_version_is_whole(version);
 }
 
-/* Appends the entries of a partition. Returns false if it must be read item by item. */
+/* Appends the entries of a partition. Returns false if it must be read item by item, in which case
+ * the caller removes them. */
 static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
                              struct model_entries *list)
 {
@@ -550,16 +580,14 @@ static bool gather_partition(const struct lsmi_mt_partition *part, uint64_t seq,
         }
     }
 
-    if (part->rows.height == 0) {
-        if (part->rows.root)
-            gather_row(part->rows.root, seq, &key, list);
-        return true;
-    }
+    if (part->rows.height == 0)
+        return !part->rows.root || gather_row(part->rows.root, seq, &key, list);
 
     struct lsmi_btree_cursor at;
     lsmi_btree_seek(&part->rows, (struct base_slice){0}, &at);
     for (const void *row; (row = lsmi_btree_get_current(&at)) != NULL; lsmi_btree_next(&at))
-        gather_row(row, seq, &key, list);
+        if (!gather_row(row, seq, &key, list))
+            return false;
     return true;
 }
 
@@ -596,9 +624,14 @@ static int source_gather(struct model_source *base, struct model_entries *list,
             prefetch_item(((struct lsmi_mt_partition *)(void *)items[i + DISTANCE / 2])->rows.root);
 
         struct lsmi_mt_partition *part = (void *)items[i];
+        const uint32_t count_before = list->count;
+        const size_t size_before = list->size_bytes;
         if (model_token_get(part->key) > src->cmd->token_upto ||
-            !gather_partition(part, src->seq[src->shard], list))
+            !gather_partition(part, src->seq[src->shard], list)) {
+            list->count = count_before;
+            list->size_bytes = size_before;
             break;
+        }
         src->part = part;
     }
 
@@ -608,11 +641,19 @@ static int source_gather(struct model_source *base, struct model_entries *list,
     return BASE_OK;
 }
 
+static void free_merged_rows(struct lsmi_mt_source *src)
+{
+    base_buf_fini(&src->merged_row);
+    base_buf_fini(&src->merged_static_row);
+}
+
 static void source_close(struct model_source *base)
 {
     struct lsmi_mt_source *src = BASE_CONTAINER(base, struct lsmi_mt_source, source);
     src->part = NULL;
     src->exhausted = true;
+    if (BASE_UNLIKELY(src->merged_row.cap || src->merged_static_row.cap))
+        free_merged_rows(src);
 }
 
 static const struct model_source_ops source_ops = {.partition = source_partition,
@@ -677,5 +718,6 @@ bool lsmi_mt_source_init(struct lsmi_mt_source *src, struct lsmi_memtable *mt,
 void lsmi_mt_source_fini(struct lsmi_mt_source *src)
 {
     base_arena_fini(&src->arena);
+    free_merged_rows(src);
     src->part = NULL;
 }

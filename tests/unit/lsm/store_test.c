@@ -423,6 +423,91 @@ TEST(test_dies_after_replay)
     store_tables_fini(&w);
 }
 
+/* Appends a mutation that sets one column of the row of key 0. */
+static void put_column(struct base_buf *group, uint32_t column, int64_t ts, struct base_slice value)
+{
+    static const uint8_t ckey[] = {MODEL_KEY_AT};
+    BASE_AUTO_BUF(pkey, 100);
+    BASE_AUTO_BUF(row, 1 << 20);
+    struct model_row_builder b;
+    ck_assert_int_eq(model_pkey_put(base_slice(&(uint64_t){0}, 8), &pkey), BASE_OK);
+    ck_assert_int_eq(model_row_begin(&b, &row, ts), BASE_OK);
+    ck_assert_int_eq(model_row_put_value(&b, column, value), BASE_OK);
+    model_row_end(&b);
+    ck_assert_int_eq(model_mutation_put_row(group, STORE_T1, base_buf_view(&pkey),
+                                            base_slice(ckey, 1), base_buf_view(&row)),
+                     BASE_OK);
+}
+
+static uint64_t get_memtable_bytes(struct store_tables *w)
+{
+    struct lsm_stats stats;
+    lsm_get_stats(w->s.store, &stats);
+    return stats.memtable_bytes;
+}
+
+/* One group changes a large row many times, in one column or in ever new ones. */
+TEST_LOOP(small_writes_do_not_copy_their_row, 0, 2)
+{
+    enum { WRITES = 3000 };
+    static const uint8_t blob[200000];
+    struct store_tables w;
+    BASE_AUTO_BUF(group, 1 << 20);
+    store_tables_init(&w, 16);
+    w.s.options.memtable_size_max = 64 << 20;
+    store_tables_open(&w);
+
+    put_column(&group, WRITES + 2, 1, base_slice(blob, sizeof blob));
+    for (uint32_t n = 0; n < WRITES; n++)
+        put_column(&group, _i ? WRITES + 1 - n : 1, 2 + n, BASE_SLICE_LIT("earlier"));
+    put_column(&group, 1, WRITES + 2, BASE_SLICE_LIT("last"));
+    ck_ok(lsm_write(w.s.store, base_buf_view(&group), WRITES + 2, LSM_DURABLE_LOG, 0, &w.s.err),
+          w.s.err);
+
+    for (int restarts = 0; restarts < 2; restarts++) {
+        ck_assert_uint_lt(get_memtable_bytes(&w), 8 * group.len);
+        ck_assert_str_eq(store_get(&w, 0), "last");
+        store_tables_die(&w, false);
+        store_tables_open(&w);
+    }
+    store_tables_close(&w, 0);
+    store_tables_fini(&w);
+}
+
+/* A record is larger than the memtables, and the power fails at the _i-th sync of its replay. */
+TEST_LOOP(a_replay_flushes_within_a_record, 0, 40)
+{
+    enum { ROWS = 8000, LIMIT = 256 << 10 };
+    struct store_tables w;
+    BASE_AUTO_BUF(group, 1 << 20);
+    store_tables_init(&w, (uint64_t)_i);
+    w.s.options.memtable_size_max = 64 << 20;
+    store_tables_open(&w);
+    for (uint64_t k = 0; k < ROWS; k++)
+        store_mutation(&group, k % 2 ? STORE_T1 : STORE_T2, k, 1, "value");
+    ck_ok(lsm_write(w.s.store, base_buf_view(&group), ROWS, LSM_DURABLE_SYNCED, 0, &w.s.err),
+          w.s.err);
+    ck_assert_uint_gt(get_memtable_bytes(&w), 4 * LIMIT);
+    store_tables_die(&w, false);
+
+    w.s.options.memtable_size_max = LIMIT;
+    sim_fs_cut_power(w.s.fs, SIM_FS_SYNC, (uint64_t)_i);
+    if (store_tables_try(&w) == BASE_OK) {
+        struct lsm_stats stats;
+        lsm_get_stats(w.s.store, &stats);
+        ck_assert_uint_gt(stats.flushes, 3);
+        store_tables_die(&w, true);
+    } else {
+        sim_fs_crash(w.s.fs);
+    }
+
+    store_tables_open(&w);
+    ck_assert_uint_eq(store_count(&w, w.table), ROWS / 2);
+    ck_assert_uint_eq(store_count(&w, w.other), ROWS / 2);
+    store_tables_close(&w, 0);
+    store_tables_fini(&w);
+}
+
 TEST(test_close_busy)
 {
     struct store_tables w;
