@@ -43,6 +43,7 @@
 #include "node/os/reserve.h"
 #include "node/serial/commit_order.h"
 #include "node/serial/conflict/conflict.h"
+#include "node/session/sync.h"
 #include "ring/members.h"
 
 /* A smaller commit log is not worth a flush. Every later open replays it, even a reader's. */
@@ -368,11 +369,11 @@ static int open_executor(struct node *node, struct base_err *err)
 }
 
 /* Makes the name of a new data directory durable, unless its parent cannot be read. */
-static void sync_parent(const struct node *node)
+static int sync_parent(const struct node *node, struct base_err *err)
 {
     char path[NODE_PATH_LEN_MAX];
     snprintf(path, sizeof path, "%.*s", (int)(strrchr(node->dir, '/') - node->dir) + 1, node->dir);
-    (void)!base_fs_sync_dir(node_posix_fs(), path, NULL);
+    return node_sync_path(path, err);
 }
 
 /* Opens the catalog, the store and the schema, and what they depend on. */
@@ -391,7 +392,7 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
     bool is_identity_changed = false;
     BASE_TRY(load_identity(node, &is_identity_changed, err));
     if (is_identity_changed && !node->temporary)
-        sync_parent(node);
+        BASE_TRY(sync_parent(node, err));
 
     BASE_TRY(open_executor(node, err));
     BASE_TRY(nodei_timestamps_open(node, err));

@@ -50,9 +50,8 @@ static int check_flag_dir(struct node *node, struct base_err *err)
 
     if (node->settings.cdc_raw_directory[0]) {
         /* A full disk must not prevent the start. The next start tries again. */
-        if (!has_flag_dir && create_directory(node, path, NULL) == BASE_OK)
-            (void)!base_fs_sync_dir(node->fs, node->dir, NULL);
-        return BASE_OK;
+        const bool is_new = !has_flag_dir && create_directory(node, path, NULL) == BASE_OK;
+        return is_new ? base_fs_sync_dir(node->fs, node->dir, err) : BASE_OK;
     }
 
     if (has_flag_dir && node->settings.cdc_enabled && atomic_load(&node->has_feeds))

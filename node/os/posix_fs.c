@@ -14,7 +14,8 @@
  *     direct I/O, are buffered. Linux keeps the two coherent as long as concurrent writes do not
  *     overlap, and the port's users have only one writer at a time.
  *  5. BASE_OPEN_STREAM is a hint. Writeback of each STREAM_CHUNK starts as soon as it is full, so
- *     that the final sync has little to wait for.
+ *     that the final sync has little to wait for. Linux reports a failed writeback only once, to
+ *     the first call that waits for it, so the file keeps that error for all later syncs.
  *  6. Every path is resolved by paths.c, which follows no symbolic link.
  *  7. A file that is opened with BASE_OPEN_CACHED borrows its descriptor from file_cache.c for each
  *     operation.
@@ -45,6 +46,7 @@ struct posix_file {
     int fd;
     int direct_fd; /* -1: none */
     bool has_early_writeback;
+    int writeback_errno;          /* not 0 once written bytes may have been lost */
     struct node_reserve *reserve; /* may be NULL */
     char path[];
 };
@@ -127,6 +129,15 @@ static int write_all(struct posix_file *file, int fd, uint64_t offset, const uin
     return 0;
 }
 
+/* Calls sync_file_range, unless the system lacks it. Returns 0, or -1 with errno set. */
+static int write_back(struct posix_file *file, uint64_t offset, uint64_t len, unsigned flags)
+{
+    if (sync_file_range(file->fd, (off_t)offset, (off_t)len, flags) == 0 || errno == ENOSYS)
+        return 0;
+    file->writeback_errno = errno;
+    return -1;
+}
+
 static bool is_direct_write(uint64_t offset, const void *buf, size_t len)
 {
     return len && ((offset | (uintptr_t)buf | len) & (DIRECT_ALIGN - 1)) == 0;
@@ -149,19 +160,26 @@ static int posix_write(struct base_file *f, uint64_t offset, const void *buf, si
 
     uint64_t begun = offset / STREAM_CHUNK * STREAM_CHUNK,
              full = (offset + len) / STREAM_CHUNK * STREAM_CHUNK;
+    if (!file->has_early_writeback || full == begun)
+        return BASE_OK;
+
     /* Wait for the previous chunk's writeback first. Otherwise other syncs, such as the commit
-     * log's, would queue behind all the accumulated data. Errors are reported by the final sync. */
-    if (file->has_early_writeback && full > begun && begun >= STREAM_CHUNK)
-        (void)sync_file_range(file->fd, (off_t)(begun - STREAM_CHUNK), STREAM_CHUNK,
-                              SYNC_FILE_RANGE_WAIT_BEFORE);
-    if (file->has_early_writeback && full > begun)
-        (void)sync_file_range(file->fd, (off_t)begun, (off_t)(full - begun), SYNC_FILE_RANGE_WRITE);
+     * log's, would queue behind all the accumulated data. */
+    if ((begun > 0 &&
+         write_back(file, begun - STREAM_CHUNK, STREAM_CHUNK, SYNC_FILE_RANGE_WAIT_BEFORE) != 0) ||
+        write_back(file, begun, full - begun, SYNC_FILE_RANGE_WRITE) != 0)
+        return base_err_errno(err, "write", file->path);
     return BASE_OK;
 }
 
 static int posix_sync(struct base_file *f, struct base_err *err)
 {
     struct posix_file *file = posix_file(f);
+    if (file->writeback_errno) {
+        errno = file->writeback_errno;
+        return base_err_errno(err, "sync", file->path);
+    }
+
     int rc;
     do {
         rc = fdatasync(file->fd);
@@ -213,13 +231,11 @@ static int posix_preallocate(struct base_file *f, uint64_t size, struct base_err
 
     for (uint64_t at = old_size; at < size;) {
         size_t n = size - at < ZERO_CHUNK ? (size_t)(size - at) : ZERO_CHUNK;
-        if (write_all(file, file->fd, at, zeros, n) != 0)
+        /* Syncs of other files would wait behind a large amount of zeros in the disk's queue. */
+        if (write_all(file, file->fd, at, zeros, n) != 0 ||
+            write_back(file, at, n, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER) != 0)
             goto fail;
         at += n;
-
-        /* Syncs of other files would wait behind a large amount of zeros in the disk's queue. */
-        (void)sync_file_range(file->fd, (off_t)(at - n), (off_t)n,
-                              SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
     }
     return BASE_OK;
 

@@ -220,6 +220,7 @@ static void file_lose_power(struct disk_node *file, struct rng *rng)
     /* Preserve none, few, many or all of the unsynced sectors. Each case exposes different bugs. */
     static const unsigned chances[] = {0, 10, 50, 90, 100};
     unsigned chance = chances[rng_below(rng, BASE_COUNT(chances))];
+    file->unreported_error = 0;
     bytes_resize(&file->kept, size_after_loss(file, rng));
     for (size_t s = file->dirty_from; s < file->dirty_upto; s++)
         if (file->dirty[s] && rng_chance(rng, chance))

@@ -45,6 +45,7 @@ struct disk_node {
     struct disk_bytes now, kept;
     uint8_t *dirty; /* one flag per sector */
     size_t dirty_cap, dirty_from, dirty_upto;
+    int unreported_error; /* of a failed writeback, or 0 */
     /* For a directory: */
     struct disk_names names, names_kept;
     struct disk_change *changes;

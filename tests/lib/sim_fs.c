@@ -38,7 +38,7 @@ struct sim_fs {
     uint64_t counts[16];
     uint64_t capacity, used;
     uint64_t life; /* incremented by a crash or kill, which invalidates older handles */
-    size_t open_files;
+    size_t open_files, unreported_errors;
     bool off;
 };
 
@@ -76,15 +76,9 @@ static uint64_t sectors_bytes(uint64_t size)
 
 /* Steps common to all operations. */
 
-/* Takes the lock. Returns BASE_OK if the operation may proceed, or else its error. Sets *cut if
- * power is lost during this operation. */
-static int op_begin(struct sim_fs *fs, unsigned op, const char *path, bool *cut,
-                    struct base_err *err)
+/* Counts an operation. Returns the code of the fault that it hits, or BASE_OK. */
+static int hit_faults(struct sim_fs *fs, unsigned op, bool *cut)
 {
-    *cut = false;
-    pthread_mutex_lock(&fs->lock);
-    if (fs->off)
-        return base_err_set(err, BASE_E_IO, "%s %s: the power is off", op_name(op), path);
     fs->counts[__builtin_ctz(op)]++;
     int code = BASE_OK;
     for (size_t i = 0; i < fs->fault_count; i++) {
@@ -99,6 +93,19 @@ static int op_begin(struct sim_fs *fs, unsigned op, const char *path, bool *cut,
             *cut = true;
         code = f->code == BASE_OK ? BASE_E_IO : f->code;
     }
+    return code;
+}
+
+/* Takes the lock. Returns BASE_OK if the operation may proceed, or else its error. Sets *cut if
+ * power is lost during this operation. */
+static int op_begin(struct sim_fs *fs, unsigned op, const char *path, bool *cut,
+                    struct base_err *err)
+{
+    *cut = false;
+    pthread_mutex_lock(&fs->lock);
+    if (fs->off)
+        return base_err_set(err, BASE_E_IO, "%s %s: the power is off", op_name(op), path);
+    const int code = hit_faults(fs, op, cut);
     return code ? base_err_set(err, code, "%s %s: %s (injected)", op_name(op), path,
                                base_err_describe(code))
                 : BASE_OK;
@@ -244,6 +251,13 @@ static int sim_file_write(struct base_file *base, uint64_t offset, const void *b
         if (rng_one_in(&fs->rng, 16))
             disk_writeback(f->node, &fs->rng);
     }
+
+    const int writeback_error = rc == BASE_OK ? hit_faults(fs, SIM_FS_WRITEBACK, &cut) : BASE_OK;
+    if (writeback_error != BASE_OK) {
+        disk_sync_failed(f->node, &fs->rng);
+        fs->unreported_errors += !f->node->unreported_error;
+        f->node->unreported_error = writeback_error;
+    }
     return op_end(fs, SIM_FS_WRITE, f->path, cut, offset, len, base_slice(buf, done), rc);
 }
 
@@ -252,6 +266,11 @@ static int sim_file_sync(struct base_file *base, struct base_err *err)
     struct sim_file *f = sim_file_of(base);
     bool cut;
     int rc = file_begin(f, SIM_FS_SYNC, 0, &cut, err);
+    if (rc == BASE_OK && f->node->unreported_error) {
+        rc = base_err_set(err, f->node->unreported_error, "sync %s: a writeback failed", f->path);
+        f->node->unreported_error = BASE_OK;
+        f->fs->unreported_errors--;
+    }
     if (rc == BASE_OK)
         disk_sync(f->node);
     else if (!f->fs->off && f->life == f->fs->life)
@@ -613,6 +632,11 @@ uint64_t sim_fs_clear_faults(struct sim_fs *fs)
     fs->fault_count = 0;
     pthread_mutex_unlock(&fs->lock);
     return hits;
+}
+
+bool sim_fs_has_unreported_error(struct sim_fs *fs)
+{
+    return fs->unreported_errors > 0;
 }
 
 void sim_fs_set_capacity(struct sim_fs *fs, uint64_t bytes)

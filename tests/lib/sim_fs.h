@@ -34,12 +34,15 @@ enum sim_fs_op {
     SIM_FS_RMDIR = 1 << 12,
     SIM_FS_LIST = 1 << 13,
     SIM_FS_SYNC_DIR = 1 << 14,
+    /* The kernel's writeback after a write that succeeds. Its failure discards unsynced sectors,
+     * and is reported once, by the file's next sync through any handle. It is not in SIM_FS_ANY. */
+    SIM_FS_WRITEBACK = 1 << 15,
 };
 /* The operations that may modify the disk, and so the points at which to cut power. */
 #define SIM_FS_CHANGING                                                                            \
     (SIM_FS_CREATE | SIM_FS_WRITE | SIM_FS_SYNC | SIM_FS_TRUNCATE | SIM_FS_PREALLOCATE |           \
      SIM_FS_REMOVE | SIM_FS_RENAME | SIM_FS_LINK | SIM_FS_MKDIR | SIM_FS_RMDIR | SIM_FS_SYNC_DIR)
-#define SIM_FS_ANY 0xffffu
+#define SIM_FS_ANY 0x7fffu
 
 struct sim_fs;
 
@@ -64,6 +67,8 @@ void sim_fs_cut_power(struct sim_fs *fs, unsigned ops, uint64_t k);
 void sim_fs_delay_reads(struct sim_fs *fs, struct sim_clock *clock, uint64_t delay_ns);
 /* Removes all faults. Returns the number of operations that they hit since they were set. */
 uint64_t sim_fs_clear_faults(struct sim_fs *fs);
+/* Returns whether a writeback has failed, and no sync has reported that. */
+bool sim_fs_has_unreported_error(struct sim_fs *fs);
 /* Sets the disk's capacity (UINT64_MAX means unlimited). Files occupy whole sectors. */
 void sim_fs_set_capacity(struct sim_fs *fs, uint64_t bytes);
 uint64_t sim_fs_used_bytes(struct sim_fs *fs);

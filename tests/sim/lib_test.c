@@ -162,6 +162,30 @@ TEST(failed_sync_may_lose_data)
     ck_assert_int_lt(lost, 60);
 }
 
+TEST(failed_writeback_is_reported_once)
+{
+    int lost = 0;
+    for (uint64_t seed = 0; seed < 100; seed++) {
+        struct sim_fs *sim = sim_fs_new(seed);
+        struct base_fs *fs = sim_fs_port(sim);
+        struct base_file *f = open_rw(fs, "log");
+        ck_ok(base_fs_sync_dir(fs, ".", &err), err);
+        sim_fs_fail(sim, SIM_FS_WRITEBACK, 0, 1, BASE_E_IO);
+        ck_ok(base_file_write(f, 0, "x", 1, &err), err);
+        base_file_close(f);
+
+        f = open_rw(fs, "log");
+        ck_fails(base_file_sync(f, &err), BASE_E_IO, err);
+        ck_ok(base_file_sync(f, &err), err);
+        base_file_close(f);
+
+        sim_fs_crash(sim);
+        lost += sim_fs_bytes(sim, "log").data[0] != 'x';
+        sim_fs_free(sim);
+    }
+    ck_assert_int_gt(lost, 10);
+}
+
 TEST(faults_fire_at_the_kth_operation)
 {
     struct sim_fs *sim = sim_fs_new(7);

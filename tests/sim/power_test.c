@@ -2,13 +2,14 @@
  * a missing sync, a manifest that is switched too early, or a commit log that is truncated at the
  * wrong offset.
  *
- *   power_test [power|kill|eio|two|enospc|full|torn|all] [--seed N] [--seeds N] [--stride N]
- *              [--k FIRST] [--trace FILE]
+ *   power_test [power|kill|eio|two|writeback|enospc|full|torn|all] [--seed N] [--seeds N]
+ *              [--stride N] [--k FIRST] [--trace FILE]
  *
  * - power: cuts the power at the k-th modifying operation, for every k that is reached.
  * - kill: kills the process instead. No acknowledged write may be lost in any sync mode.
  * - eio: fails the k-th operation of any kind, once or permanently.
  * - two: fails the k-th operation once, and cuts the power shortly afterwards.
+ * - writeback: loses the data of the k-th write after it has succeeded.
  * - enospc: fails three writing operations with ENOSPC, starting at the k-th.
  * - full: fills a disk of limited capacity, and then frees space.
  * - torn: truncates the newest commit log segment at every byte of its last records.
@@ -303,7 +304,7 @@ static bool settle_fences(struct world *w, bool is_lasting)
     return !is_lasting;
 }
 
-static uint64_t sweep_eio(uint64_t seed, bool twice)
+static uint64_t sweep_eio(uint64_t seed, const char *name, unsigned ops, bool twice)
 {
     uint64_t k = first_k;
     for (bool hit = true; hit; k += stride) {
@@ -312,9 +313,9 @@ static uint64_t sweep_eio(uint64_t seed, bool twice)
         BASE_ASSERT(w);
         options_make(&o, seed);
         world_init(w, &o, trace_out);
-        fprintf(stderr, "\r%s seed %" PRIu64 " k %" PRIu64 " ", twice ? "two" : "eio", seed, k);
+        fprintf(stderr, "\r%s seed %" PRIu64 " k %" PRIu64 " ", name, seed, k);
         const bool is_lasting = !twice && k % 4 == 3;
-        sim_fs_fail(w->fs, SIM_FS_ANY, k, is_lasting ? UINT64_MAX : 1, BASE_E_IO);
+        sim_fs_fail(w->fs, ops, k, is_lasting ? UINT64_MAX : 1, BASE_E_IO);
         if (twice)
             sim_fs_cut_power(w->fs, SIM_FS_ANY, k + 1 + k * 7 % 61);
         run_faulty(w);
@@ -323,7 +324,8 @@ static uint64_t sweep_eio(uint64_t seed, bool twice)
         if (w->store && !truncating && !discarding && !sim_fs_is_off(w->fs) &&
             settle_fences(w, is_lasting))
             world_check_all(w);
-        world_crash(w, twice || k % 2);
+        /* Only a reboot ends a fault that the disk has yet to report. */
+        world_crash(w, twice || k % 2 || sim_fs_has_unreported_error(w->fs));
         check_recovered(w);
         world_fini(w);
         free(w);
@@ -498,9 +500,14 @@ int main(int argc, char **argv)
         if (all || strcmp(what, "kill") == 0)
             printf("kill seed %" PRIu64 ": %" PRIu64 " places\n", seed, sweep_death(seed, false));
         if (all || strcmp(what, "eio") == 0)
-            printf("eio seed %" PRIu64 ": %" PRIu64 " places\n", seed, sweep_eio(seed, false));
+            printf("eio seed %" PRIu64 ": %" PRIu64 " places\n", seed,
+                   sweep_eio(seed, "eio", SIM_FS_ANY, false));
         if (all || strcmp(what, "two") == 0)
-            printf("two seed %" PRIu64 ": %" PRIu64 " places\n", seed, sweep_eio(seed, true));
+            printf("two seed %" PRIu64 ": %" PRIu64 " places\n", seed,
+                   sweep_eio(seed, "two", SIM_FS_ANY, true));
+        if (all || strcmp(what, "writeback") == 0)
+            printf("writeback seed %" PRIu64 ": %" PRIu64 " places\n", seed,
+                   sweep_eio(seed, "writeback", SIM_FS_WRITEBACK, false));
         if (all || strcmp(what, "enospc") == 0)
             printf("enospc seed %" PRIu64 ": %" PRIu64 " places\n", seed, sweep_enospc(seed));
         if (all || strcmp(what, "full") == 0)

@@ -71,14 +71,16 @@ BASE_MUST int backupi_copy_lock(const struct backup_table_copy *copy, int *fd,
 enum backupi_history { BACKUPI_UNKNOWN, BACKUPI_FIRST_COPY_BEGUN = 'b', BACKUPI_IN_USE = 'u' };
 /* Without a usable state file, the history is BACKUPI_UNKNOWN and setting it has no effect. */
 enum backupi_history backupi_copy_get_history(const struct backup_table_copy *copy);
-void backupi_copy_set_history(const struct backup_table_copy *copy, enum backupi_history history);
+BASE_MUST int backupi_copy_set_history(const struct backup_table_copy *copy,
+                                       enum backupi_history history, struct base_err *err);
 /* Returns true if the target table gets the constraints of `source` after its rows. That is so over
  * cassandra:// if this run creates the table, or if an earlier run did and has not added them. */
 bool backupi_copy_defers_constraints(const struct backup_copy_job *job,
                                      const struct model_table *source);
 /* Records for later runs whether the target table of `source` still awaits its constraints. */
-void backupi_copy_set_deferral(const struct backup_copy_job *job, const struct model_table *source,
-                               bool is_deferred);
+BASE_MUST int backupi_copy_set_deferral(const struct backup_copy_job *job,
+                                        const struct model_table *source, bool is_deferred,
+                                        struct base_err *err);
 
 /* CQL conveys an expiry as the remaining TTL in whole seconds, so a copy can expire later than its
  * original by the rounding and the latency. Expiries within this many seconds count as equal. */

@@ -74,15 +74,20 @@ static uint8_t read_state(const struct backup_copy_job *job, struct base_uuid ta
     return value;
 }
 
-static void write_state(const struct backup_copy_job *job, struct base_uuid target_id, off_t at,
-                        uint8_t value)
+/* A file that cannot be opened tells later runs nothing, but one with an outdated byte would
+ * mislead them. */
+static int write_state(const struct backup_copy_job *job, struct base_uuid target_id, off_t at,
+                       uint8_t value, struct base_err *err)
 {
     const int fd = open_state(job, target_id);
-    if (fd >= 0) {
-        (void)!pwrite(fd, &value, 1, at);
-        (void)!fsync(fd);
-        close(fd);
-    }
+    if (fd < 0)
+        return BASE_OK;
+
+    const int rc = pwrite(fd, &value, 1, at) == 1 && fsync(fd) == 0
+                       ? BASE_OK
+                       : base_err_errno(err, "write to", "$XDG_STATE_HOME/ringlet/copies");
+    close(fd);
+    return rc;
 }
 
 enum backupi_history backupi_copy_get_history(const struct backup_table_copy *copy)
@@ -90,9 +95,10 @@ enum backupi_history backupi_copy_get_history(const struct backup_table_copy *co
     return read_state(copy->job, copy->target_id, HISTORY_AT);
 }
 
-void backupi_copy_set_history(const struct backup_table_copy *copy, enum backupi_history history)
+int backupi_copy_set_history(const struct backup_table_copy *copy, enum backupi_history history,
+                             struct base_err *err)
 {
-    write_state(copy->job, copy->target_id, HISTORY_AT, (uint8_t)history);
+    return write_state(copy->job, copy->target_id, HISTORY_AT, (uint8_t)history, err);
 }
 
 bool backupi_copy_defers_constraints(const struct backup_copy_job *job,
@@ -105,10 +111,10 @@ bool backupi_copy_defers_constraints(const struct backup_copy_job *job,
            (identify(&job->to, source, &id, NULL) == BASE_OK && read_state(job, id, DEFERRAL_AT));
 }
 
-void backupi_copy_set_deferral(const struct backup_copy_job *job, const struct model_table *source,
-                               bool is_deferred)
+int backupi_copy_set_deferral(const struct backup_copy_job *job, const struct model_table *source,
+                              bool is_deferred, struct base_err *err)
 {
     struct base_uuid id;
-    if (identify(&job->to, source, &id, NULL) == BASE_OK)
-        write_state(job, id, DEFERRAL_AT, is_deferred);
+    BASE_TRY(identify(&job->to, source, &id, err));
+    return write_state(job, id, DEFERRAL_AT, is_deferred, err);
 }

@@ -110,12 +110,15 @@ static int copy_rows(struct backup_table_copy *copy, unsigned pass, struct base_
     int lock = -1;
     if (job->deletes || node_is_foreign(job->to.node))
         BASE_TRY(backupi_copy_lock(copy, &lock, err));
-    if (has_history && !is_in_use)
-        backupi_copy_set_history(copy, job->deletes ? BACKUPI_IN_USE : BACKUPI_FIRST_COPY_BEGUN);
 
-    const int rc = backupi_copy_parts(copy, err);
+    int rc = BASE_OK;
+    if (has_history && !is_in_use)
+        rc = backupi_copy_set_history(
+            copy, job->deletes ? BACKUPI_IN_USE : BACKUPI_FIRST_COPY_BEGUN, err);
+    if (rc == BASE_OK)
+        rc = backupi_copy_parts(copy, err);
     if (has_history && rc == BASE_OK)
-        backupi_copy_set_history(copy, BACKUPI_IN_USE);
+        rc = backupi_copy_set_history(copy, BACKUPI_IN_USE, err);
     if (lock >= 0)
         close(lock);
     return rc;
@@ -260,7 +263,7 @@ static int review_deletions(struct backup_table_copy *copy, struct base_buf *los
         return BASE_OK;
 
     const unsigned long long rows = copy->caveats[BACKUP_CAVEAT_AMBIGUOUS];
-    backupi_copy_set_history(copy, BACKUPI_IN_USE);
+    BASE_TRY(backupi_copy_set_history(copy, BACKUPI_IN_USE, err));
     if (rows)
         base_buf_addf(losses, "%s: in %llu row%s %s; the copy would write it again\n", copy->name,
                       rows, rows == 1 ? "" : "s", caveat_texts[BACKUP_CAVEAT_AMBIGUOUS]);

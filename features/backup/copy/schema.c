@@ -312,7 +312,7 @@ static int create_table(const struct backup_copy_job *job, const struct model_ta
     free(columns);
 
     if (rc == BASE_OK && backupi_copy_defers_constraints(job, source))
-        backupi_copy_set_deferral(job, source, true);
+        rc = backupi_copy_set_deferral(job, source, true, err);
     return rc;
 }
 
@@ -419,7 +419,9 @@ void backupi_copy_constraints(struct backup_copy_job *job)
                 has_failed = job->lacks_objects = true;
             }
         }
-        backupi_copy_set_deferral(job, table, has_failed);
+        /* If the deferral stays, a later run finds that the table has its constraints. */
+        if (!has_failed)
+            (void)!backupi_copy_set_deferral(job, table, false, NULL);
     }
     model_schema_release(existing);
     model_schema_release(schema);

@@ -13,6 +13,7 @@ c_tests += \
 	tests/unit/node/os/executor_test \
 	tests/unit/node/os/posix_test \
 	tests/unit/node/os/supervisor_test \
+	tests/unit/node/os/writeback_test \
 	tests/unit/node/query/paging_test \
 	tests/unit/node/query/tracing_test \
 	tests/unit/node/backend/conditional_test \
