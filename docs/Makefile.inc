@@ -97,7 +97,6 @@ EXTRA_DIST += \
 	docs/data/weather.csv \
 	docs/data/zipcodes.csv \
 	docs/consensus \
-	docs/decisions \
 	docs/design \
 	docs/formats \
 	docs/reference/generate

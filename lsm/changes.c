@@ -1,4 +1,4 @@
-/* Change data capture in the store (lsm/cdc/changes.h, docs/decisions/0066).
+/* Change data capture in the store (lsm/cdc/changes.h, docs/design/feeds.md).
  *
  * A writer copies its mutations to the buffers of their tables while it appends them to the commit
  * log. To drain a table is to take its buffer, sync the commit log, append the changes to the

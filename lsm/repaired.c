@@ -1,6 +1,6 @@
-/* Repaired state for incremental repair (lsm.h, decision 30). Records the token ranges in which a
- * repair found an SSTable's data on all replicas, so that the next repair can skip them. The state
- * is stored in the manifest; SSTable files never change.
+/* Repaired state for incremental repair (lsm.h, docs/design/repair.md). Records the token ranges in
+ * which a repair found an SSTable's data on all replicas, so that the next repair can skip them.
+ * The state is stored in the manifest; SSTable files never change.
  *
  * Invariants:
  *  1. Every replica durably has all of an SSTable's data in the ranges marked as repaired. Data

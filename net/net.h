@@ -4,7 +4,7 @@
  * A loop and everything attached to it belong to the thread that runs the loop. Other threads may
  * call only the functions that say so. Nothing here blocks on disk I/O. libuv and OpenSSL
  * are deliberately not linked, because host processes export their own copies
- * (docs/decisions/0020). */
+ * (docs/design/processes.md). */
 #ifndef NET_NET_H
 #define NET_NET_H
 

@@ -6,7 +6,7 @@
  *  1. A token file is a regular file that belongs to this user and that no other user can read. Any
  *     other file is rejected.
  *  2. The second half of a node's token is a MAC of its first half under the cluster's secrets. The
- *     node thus notices that they have changed, even while it was stopped (decision 142). */
+ *     node thus notices a change of them, even while it was stopped (docs/design/access.md). */
 #include "net/net.h"
 
 #include <errno.h>

@@ -133,8 +133,8 @@ void node_session_use_default_keyspace(struct node_session *session);
 /* Returns true if the node is a store that is not running as part of a cluster. */
 bool node_is_standalone(const struct node *node);
 
-/* Owned tables (docs/decisions/0057) are tables of the default keyspace of a standalone store that
- * record their owning database as an arbitrary string. */
+/* Owned tables (docs/design/schema.md) are tables of the default keyspace of a standalone store
+ * that record their owning database as an arbitrary string. */
 
 bool node_is_owned_by(const struct model_table *table, const char *owning_db);
 /* These drop a table with its materialized views, and rename a table. They succeed without effect

@@ -27,7 +27,7 @@ void nodei_handle_fork(struct node *node, enum node_fork_phase phase);
 BASE_MUST int nodei_own_or_attach(struct node *node, const struct nodei_daemon *daemon,
                                   struct base_err *err);
 /* Decides whether the node starts as a reader, which does not write to the directory or own it, and
- * sets `is_reader` (docs/decisions/0041). */
+ * sets `is_reader` (docs/design/processes.md). */
 BASE_MUST int nodei_choose_access(struct node *node, struct base_err *err);
 /* Turns a reader into a node that can write. Implements node_enable_writes(). */
 BASE_MUST int nodei_enable_writes(struct node *node, struct base_err *err);

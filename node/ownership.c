@@ -3,7 +3,7 @@
  * it, that is, send it their requests (node/ipc/). When the owner exits, the next process that
  * needs it takes over. A daemon must own its directory, so an owner that can work as an attached
  * process yields to it. A reader, which is a process that only reads the directory, never becomes
- * the owner (docs/decisions/0041).
+ * the owner (docs/design/processes.md).
  *
  * Invariants:
  *  1. The catalog and the store are not modified before the lock is held, and the lock is released

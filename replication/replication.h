@@ -310,7 +310,7 @@ void repl_quorum_recovery_start(struct repl *repl, struct repl_quorum_recovery *
 
 /* Returns the ID under which this node writes counter shards, or zero if it has written none. This
  * is not the host ID: the node generates a new one whenever it cannot be certain what it wrote
- * under the previous one (docs/decisions/0034). Call it before repl_close(), once the node is
+ * under the previous one (docs/design/writes.md). Call it before repl_close(), once the node is
  * idle. */
 struct base_uuid repl_get_counter_id(const struct repl *repl);
 

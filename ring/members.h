@@ -97,7 +97,7 @@ struct ring_state {
     /* The last epoch at which any read set, write set or target of a move changed. Replicas reject
      * requests planned at an earlier epoch, and the coordinator plans them again. */
     uint64_t placement_epoch;
-    /* The number of members that have left change logs behind (docs/decisions/0077). It counts
+    /* The number of members that have left change logs behind (docs/design/feeds.md). It counts
      * those that were removed or replaced from cluster version 4 on, and those that have handed
      * over their logs from version 5 on. */
     uint64_t former_member_count;

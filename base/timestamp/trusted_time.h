@@ -1,5 +1,5 @@
 /* Trusted time: the time from which a node derives timestamps, Paxos ballots, expiry and the times
- * in schema changes (docs/decisions/0053).
+ * in schema changes (docs/design/writes.md).
  *
  * The reference is the cluster's time minus this machine's monotonic clock, as gossip last measured
  * it. A step of the system clock does not change the reference, so the step is visible at once.

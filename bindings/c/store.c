@@ -1,4 +1,4 @@
-/* Opens stores, and begins, interrupts and ends their operations (docs/decisions/0096). */
+/* Opens stores, and begins, interrupts and ends their operations (docs/design/python.md). */
 #include "bindings/c/store.h"
 
 #include <errno.h>

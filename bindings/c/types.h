@@ -1,5 +1,5 @@
 /* The Arrow types of columns, where they differ from the default for the CQL type: those that a
- * table remembers from the frame that created it, DECIMAL(p,s) (docs/decisions/0109), and times
+ * table remembers from the frame that created it, DECIMAL(p,s) (docs/design/python.md), and times
  * with microseconds.
  *
  * Types live in an arena, borrow their CQL type, and are not thread-safe. Functions may return

@@ -1,4 +1,4 @@
-/* The resolution of table names in `ringlet sql` (docs/decisions/0154).
+/* The resolution of table names in `ringlet sql` (docs/design/sql.md).
  *
  * KEYSPACE.TABLE needs an attached database for the keyspace, and SQLite seeks an unqualified name
  * in all attached databases, in the order of their attachment. The barrier (NODE_BARRIER_SCHEMA)

@@ -1,4 +1,4 @@
-/* The permissions that a statement needs because it uses masked columns (docs/decisions/0098). */
+/* The permissions that a statement needs because it uses masked columns (docs/design/access.md). */
 #ifndef CQL_AUTH_MASKS_H
 #define CQL_AUTH_MASKS_H
 

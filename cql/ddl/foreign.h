@@ -1,4 +1,4 @@
-/* Adapts what DESCRIBE prints on Apache Cassandra and ScyllaDB to Ringlet (docs/decisions/0155).
+/* Adapts what DESCRIBE prints on Apache Cassandra and ScyllaDB to Ringlet (docs/design/copy.md).
  * The cassandra:// backend, `ringlet copy` and `ringlet check` share these rules. */
 #ifndef CQL_DDL_FOREIGN_H
 #define CQL_DDL_FOREIGN_H

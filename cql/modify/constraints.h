@@ -1,4 +1,4 @@
-/* What clients need to know about the enforcement of constraints (docs/decisions/0097). */
+/* What clients need to know about the enforcement of constraints (docs/design/schema.md). */
 #ifndef CQL_MODIFY_CONSTRAINTS_H
 #define CQL_MODIFY_CONSTRAINTS_H
 

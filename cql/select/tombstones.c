@@ -12,7 +12,7 @@
  * Tombstones that are older than gc_grace_seconds do not count, even if they still wait for a
  * repair.
  *
- * The count fails only a statement without a page size (docs/decisions/0130). Once a read has
+ * The count fails only a statement without a page size (docs/design/reads.md). Once a read has
  * passed more dead data than the failure threshold, of any age, the client decides what follows:
  *
  *  - For a client that accepts empty pages, the page ends at a dead row if it can. Otherwise the

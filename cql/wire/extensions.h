@@ -12,7 +12,7 @@
  * member, which then need not hash the password. */
 #define CQL_RELAY_KEY "RINGLET_RELAY"
 /* The STARTUP option DRIVER_NAME of Ringlet's own clients, in every release. A client that sends it
- * asks for pages that may be empty although more follow (decision 130). */
+ * asks for pages that may be empty although more follow (docs/design/reads.md). */
 #define CQL_OWN_DRIVER_NAME "ringlet"
 #define CQL_TICKET_LEN 80 /* hexadecimal digits */
 

@@ -100,9 +100,9 @@ PARTS = {
         "docs/glossary",
         "CHANGELOG",
     ],
-    "Internals": ["docs/architecture", "docs/consensus/README",
-                  *(f"docs/design/{name}" for name in ("storage", "reads", "transactions", "membership", "ordinary-tables", "backups")),
-                  "docs/formats/README", "docs/decisions/README", "HACKING", "docs/testing"],
+    "Internals": ["docs/architecture", "docs/consensus/README", "docs/design/README",
+                  *sorted(f"docs/design/{page.stem}" for page in Path(__file__).parent.parent.glob("design/[a-z]*.md")),
+                  "docs/formats/README", "HACKING", "docs/testing"],
 }
 
 project = html_title = "Ringlet"

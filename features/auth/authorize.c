@@ -1,5 +1,5 @@
 /* Decisions about permissions (rights.h), and the authorizer that applies them to statements.
- * docs/decisions/0072 has the design. */
+ * docs/design/access.md has the design. */
 #include <stdlib.h>
 
 #include "base/quote.h"

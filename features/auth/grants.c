@@ -7,7 +7,7 @@
  *
  * Invariants:
  *  1. Every write is a lightweight transaction on the IDs that the round has read. A statement that
- *     succeeds has therefore taken effect whatever the clocks (docs/decisions/0055), and only on
+ *     succeeds has therefore taken effect whatever the clocks (docs/design/access.md), and only on
  *     the objects for which it was authorized. A write that is not applied starts another round.
  *  2. A write adds or removes only the elements that the statement names, so it cannot undo a
  *     concurrent statement. */

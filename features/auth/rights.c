@@ -1,5 +1,5 @@
 /* Keeps the rights of principals up to date. A principal is one login of a role. See rights.h and
- * docs/decisions/0055.
+ * docs/design/access.md.
  *
  * All principals of one role share a authi_role_state. The role is read again when half of
  * roles_validity has passed, so requests normally find current rights and do not wait. A read is
@@ -14,7 +14,7 @@
  *     therefore run from inside a call by the holder of a principal.
  *  3. A principal is a superuser only if the latest read of its role was conclusive.
  *  4. Grants come only from conclusive reads or, if those fail, from reads at LOCAL_QUORUM
- *     (docs/decisions/0101). A request never uses grants that were read more than
+ *     (docs/design/regions.md). A request never uses grants that were read more than
  *     permissions_validity before it arrived, or before this node changed them. */
 #include "features/auth/rights.h"
 

@@ -9,7 +9,7 @@
  *  1. `ready` is called only after CQL_PENDING was returned (op->pending).
  *  2. ALTER writes only the columns that it changes, so it cannot undo a concurrent change.
  *  3. Every write is a lightweight transaction, whose timestamps are raised above the stored ones.
- *     A statement that succeeds has therefore taken effect (docs/decisions/0055). */
+ *     A statement that succeeds has therefore taken effect (docs/design/access.md). */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,4 +1,4 @@
-/* A k-way merge of change logs that removes duplicates (docs/decisions/0066).
+/* A k-way merge of change logs that removes duplicates (docs/design/feeds.md).
  *
  * Invariants:
  *  1. `cursor` is the state after the current change, and `before` the state before it.

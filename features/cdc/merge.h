@@ -1,4 +1,4 @@
-/* The merge of a table's change logs (docs/decisions/0066). It reads the logs of all nodes and
+/* The merge of a table's change logs (docs/design/feeds.md). It reads the logs of all nodes and
  * removes the copies that several replicas have captured. It uses only a port (survey.h), so tests
  * can drive it without a node. Only one thread may use a merge. */
 #ifndef FEATURES_CDC_MERGE_H

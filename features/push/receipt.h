@@ -1,5 +1,5 @@
 /* Receipts, by which a device notices that a Ringlet cluster has lost acknowledged rows, as after a
- * restore (docs/decisions/0125-push-receipts.md).
+ * restore (docs/design/push.md).
  *
  * The second value of a request (batch.h) is the device's latest receipt. A further byte there
  * requests a sample. If the batch was written, the result's second row is a struct push_response.

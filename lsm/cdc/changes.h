@@ -1,4 +1,4 @@
-/* Change logs, the node-local part of change data capture (docs/decisions/0066). This header is
+/* Change logs, the node-local part of change data capture (docs/design/feeds.md). This header is
  * part of the store's public interface (lsm/lsm.h). All functions are thread-safe and may block on
  * the disk.
  *
@@ -59,7 +59,7 @@ BASE_MUST int lsm_write_owed_at(struct lsm_store *store, uint64_t epoch, struct 
                                 uint64_t timeout_ns, struct base_err *err);
 
 /* Ordering. A standalone store calls these functions before each write and load, so that applying
- * its changes in the order of the log gives the table's contents (docs/decisions/0077). The caller
+ * its changes in the order of the log gives the table's contents (docs/design/feeds.md). The caller
  * keeps other writers away from the same partitions until the write or the commit has returned.
  * `now_us` is at least the last timestamp that the node has assigned. The errors are those of a
  * read. */

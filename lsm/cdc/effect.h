@@ -1,5 +1,5 @@
 /* Keeps the order of a standalone store's changes in agreement with their timestamps
- * (docs/decisions/0077). Private to lsm/.
+ * (docs/design/feeds.md). Private to lsm/.
  *
  * A mutation is late if the table may have data in its partition that is at least as new. It is
  * then replaced by its effect: the cells that win against the stored ones, and its deletions

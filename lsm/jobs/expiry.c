@@ -293,7 +293,7 @@ static uint64_t find_flush_time(struct survey *s)
 
 /* Arms the timer for s->next_s. The timer runs on the monotonic clock, which neither follows a step
  * of the wall clock nor advances while the machine is suspended, so the wait has a limit. A wall
- * clock that reads 0 is waiting for confirmation (docs/decisions/0053) and may step at any time. */
+ * clock that reads 0 awaits confirmation (docs/design/writes.md) and may step at any time. */
 static void arm_timer(const struct survey *s)
 {
     if (s->next_s == NEVER_S)

@@ -1,5 +1,5 @@
 /* Estimates of row sizes, with which a caller reserves memory before it reads or changes a large
- * row (docs/decisions/0100).
+ * row (docs/design/overload.md).
  *
  * Each SSTable and each shard of a memtable records the size of its largest row, and a 64-bit set
  * of the token classes that have large rows. An estimate therefore needs no I/O. A store that has

@@ -1,5 +1,5 @@
 /* Guardrails: limits with a warning and a failure threshold (Cassandra: db.guardrails.Guardrails,
- * whose names and messages are used). See docs/decisions/0074-guardrails.md.
+ * whose names and messages are used). See docs/design/access.md.
  *
  * This directory only compares values with thresholds and describes violations. The node decides
  * who is exempt, and logs and counts the violations. All functions are thread-safe.

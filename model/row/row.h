@@ -48,7 +48,7 @@ enum model_row_flag {
     MODEL_ROW_LATER = 0x40,  /* has bytes from a later format version, which are skipped */
 };
 
-/* Reserved column id of the view liveness cell in a materialized view's row (docs/decisions/0035).
+/* Reserved column id of the view liveness cell in a materialized view's row (docs/design/views.md).
  * The row exists only while this cell is live. Of two versions of the row, the one with the later
  * liveness cell (greater timestamp, then greater path) replaces the other. */
 #define MODEL_COLUMN_VIEW_LIVENESS 0u

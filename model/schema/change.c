@@ -9,7 +9,7 @@
  * 2. An altered table keeps its id, its primary key (except for names), and the id, kind and type
  *    of every column. A removed column is recorded as dropped. Stored rows depend on all of this.
  *    Likewise, index ids are never reused. An ALTER under an unused name renames the table that has
- *    its id (docs/decisions/0057). A cluster makes such a change only within TABLES_REPLACE.
+ *    its id (docs/design/schema.md). A cluster makes such a change only within TABLES_REPLACE.
  * 3. Materialized views inherit column renames, masks and truncation from their base table, and
  *    SELECT * views inherit new columns. Neither a table with views nor its columns can be dropped.
  *    Only the options of a view can be altered.

@@ -1,4 +1,4 @@
-/* Column constraints, for both CQL and SQL (docs/decisions/0097).
+/* Column constraints, for both CQL and SQL (docs/design/schema.md).
  *
  * The constraint of a column is a conjunction of terms, encoded in model_column.check
  * (docs/formats/catalog.md). A snapshot holds it in compiled form. Every term can be written in

@@ -16,7 +16,7 @@
 #define MODEL_SQL_RENAMED_KEY MODEL_SQL_KEY_PREFIX "renamed"
 #define MODEL_SQL_UNIQUE_KEY MODEL_SQL_KEY_PREFIX "unique" /* only release 0.5.0 writes it */
 #define MODEL_SQL_TIMES_KEY MODEL_SQL_KEY_PREFIX "times"
-/* The value of the entry sqlite_times in a strict table (docs/decisions/0126). */
+/* The value of the entry sqlite_times in a strict table (docs/design/sql.md). */
 #define MODEL_SQL_STRICT "2"
 
 /* Returns true if `key` names one of these entries. */
@@ -40,7 +40,7 @@ static inline struct base_slice model_table_get_arrow_types(const struct model_t
     return model_options_get(&table->options.extensions, MODEL_SQL_ARROW_TYPES_KEY);
 }
 
-/* Returns true if SQL spells the table's times as SQLite does (docs/decisions/0113). */
+/* Returns true if SQL spells the table's times as SQLite does (docs/design/sql.md). */
 static inline bool model_table_has_sqlite_times(const struct model_table *table)
 {
     return model_options_get(&table->options.extensions, MODEL_SQL_TIMES_KEY).len > 0;

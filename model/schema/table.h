@@ -128,7 +128,7 @@ struct model_index {
     struct model_options sasi_options; /* the OPTIONS of a SASI index; empty for any other */
 };
 
-/* A materialized view is a table whose rows are derived from a base table (docs/decisions/0035).
+/* A materialized view is a table whose rows are derived from a base table (docs/design/views.md).
  * Its columns have the same ids as in the base table. */
 enum model_view_operator {
     MODEL_VIEW_NOT_NULL, /* IS NOT NULL */

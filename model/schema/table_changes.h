@@ -11,7 +11,7 @@ BASE_MUST int model_options_set(struct base_arena *arena, struct model_options *
 
 /* A driver keeps the types of a prepared statement for as long as the statement's id is valid. A
  * table therefore records the first type of each column name that ringlet_alter has removed or
- * given another type (docs/decisions/0114).
+ * given another type (docs/design/schema.md).
  *
  * Gives `draft` the record of `old`, its previous version, and adds their differences. */
 BASE_MUST int model_record_first_types(struct base_arena *arena, const struct model_table *old,

@@ -3,7 +3,7 @@
  * A view is a table with `view` set. Its columns are columns of the base table with the same ids,
  * and each table in a snapshot lists its views. A view's primary key contains every primary key
  * column of the base table and at most one other, so a base row maps to one view row
- * (docs/decisions/0035). */
+ * (docs/design/views.md). */
 #include "model/schema/schema_private.h"
 #include "model/type/type.h"
 

@@ -1,4 +1,4 @@
-/* The SQL types of times (docs/decisions/0113). The SQL type of a column is the type by which its
+/* The SQL types of times (docs/design/sql.md). The SQL type of a column is the type by which its
  * values are converted to and from SQL. It is the CQL type, except for the times of a table that
  * SQL or a frame has created, which have one of the instances below.
  *

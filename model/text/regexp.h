@@ -1,4 +1,4 @@
-/* Regular expressions in Java's syntax, matched by PCRE2 at a limited cost (docs/decisions/0097).
+/* Regular expressions in Java's syntax, matched by PCRE2 at a limited cost (docs/design/schema.md).
  * A compiled pattern is immutable, so threads may share it. */
 #ifndef MODEL_TEXT_REGEXP_H
 #define MODEL_TEXT_REGEXP_H

@@ -1,5 +1,5 @@
-/* Checking a row of a materialized view against its base row (decision 52), and deleting the data
- * that the base row does not have.
+/* Checking a row of a materialized view against its base row (docs/design/views.md), and deleting
+ * the data that the base row does not have.
  *
  * A "moving column" is a key column of the view that is not in the base table's primary key. In a
  * view that has one, a hidden view liveness cell with that column's timestamp keeps each row alive.

@@ -1,5 +1,5 @@
-/* Materialized view updates (docs/decisions/0035). These pure functions compute view mutations from
- * a write to a base table or from an existing base row. The caller supplies the old rows and
+/* Materialized view updates (docs/design/views.md). These pure functions compute view mutations
+ * from a write to a base table or from an existing base row. The caller supplies the old rows and
  * applies the resulting mutations like any others.
  *
  * If a view's primary key includes a column outside the base table's primary key (the "moving
@@ -110,7 +110,7 @@ BASE_MUST int model_view_scan_rows(struct model_view_scan *scan, struct model_vi
                                    struct model_source *source, size_t size_bytes, bool *end,
                                    struct base_err *err);
 
-/* Checking a view against its base table (docs/decisions/0052). */
+/* Checking a view against its base table (docs/design/views.md). */
 
 /* A row of a view or of its base table. All three parts are encoded and borrowed. */
 struct model_view_row {

@@ -1,5 +1,5 @@
 /* Internode messaging over HTTP, the counterpart of Cassandra's MessagingService
- * (docs/decisions/0021). A POST to /internode/v1/messages carries any number of framed messages,
+ * (docs/design/network.md). A POST to /internode/v1/messages carries any number of framed messages,
  * and its response streams the framed replies as they complete. docs/formats/internode.md specifies
  * the protocol.
  *

@@ -1,5 +1,5 @@
 /* Relayed requests: the requests of node/backend/backend.h, sent over the native protocol to a
- * Ringlet node, which checks the role's rights and coordinates them (docs/decisions/0146).
+ * Ringlet node, which checks the role's rights and coordinates them (docs/design/access.md).
  * backend_relayed.c is the client, features/driver/relay.c its transport, and node/relay/ the
  * server.
  *

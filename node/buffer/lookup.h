@@ -1,5 +1,5 @@
 /* Index lookups, ranked reads and vector searches in a transaction that has written to the table
- * (docs/decisions/0113). All functions run on the session's thread. */
+ * (docs/design/sql.md). All functions run on the session's thread. */
 #ifndef NODE_BUFFER_LOOKUP_H
 #define NODE_BUFFER_LOOKUP_H
 

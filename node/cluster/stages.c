@@ -16,10 +16,10 @@
  *  4. The writes of one loop iteration are grouped and executed at its end, after messages have
  *     been sent. The loop writes the group itself if it is small, no earlier write is in flight,
  *     and the store needs only one write() to an existing file. That saves two wakeups
- *     (docs/decisions/0011). If such a write takes longer than SLOW_WRITE_NS, all writes go to the
- *     thread for BACKOFF_FACTOR times as long, up to BACKOFF_MAX_NS. A slow disk thus takes about a
- *     hundredth of the loop's time, and a write that merely lost the CPU costs little. When writes
- *     arrive one at a time, each is executed and completed immediately.
+ *     (docs/design/overload.md). If such a write takes longer than SLOW_WRITE_NS, all writes go to
+ *     the thread for BACKOFF_FACTOR times as long, up to BACKOFF_MAX_NS. A slow disk thus takes
+ *     about a hundredth of the loop's time, and a write that merely lost the CPU costs little. When
+ *     writes arrive one at a time, each is executed and completed immediately.
  *  5. Each stage has a thread from the start, so it works even if the process may start no more. A
  *     pool adds one when an operation finds none idle. A thread blocks all signals, and sleeps
  *     without a timeout.

@@ -40,7 +40,7 @@ struct node_config {
      * (docs/design/reads.md#connections-to-an-embedded-store). */
     bool may_suspend;
     /* The caller will not write: nothing in the directory is created or changed, and no write
-     * permission is needed. node_prepare_write lifts this (docs/decisions/0041). */
+     * permission is needed. node_prepare_write lifts this (docs/design/processes.md). */
     bool read_only;
     /* The application did not name the directory, which may have come from anywhere. The last
      * component of `dir` must then not be a symbolic link, so the caller must not resolve it. The

@@ -1,4 +1,4 @@
-/* The counter id: the host id under which this node updates counters (docs/decisions/0034).
+/* The counter id: the host id under which this node updates counters (docs/design/writes.md).
  *
  * The node's increments to a counter form a shard under that id, and each increment continues from
  * the shard's value in the local store. If the store may be behind the other replicas, because a

@@ -1,4 +1,4 @@
-/* The slow-query log: its threshold, its limits and its destination (docs/decisions/0128). This
+/* The slow-query log: its threshold, its limits and its destination (docs/design/sql.md). This
  * header is part of node/client.h. All functions are thread-safe, and none can fail: a line that
  * cannot be written is dropped. */
 #ifndef NODE_CORE_SLOW_LOG_H

@@ -213,7 +213,7 @@ struct node {
     bool coordinator_only;
     struct driveri_client *foreign;               /* client of a cluster over the native protocol */
     _Atomic(const struct node_backend *) backend; /* see node/backend/backend.h */
-    /* Reading without owning the directory (docs/decisions/0041): */
+    /* Reading without owning the directory (docs/design/processes.md): */
     atomic_bool is_reader; /* the node does not become the owner before node_enable_writes */
     /* No owner is reachable, so this process reads the directory's files itself, through a
      * read-only secondary instance (see `is_secondary`). */

@@ -1,7 +1,7 @@
 /* Secondary instance: a private, read-only node on the files of a data directory, comparable to
  * RocksDB's secondary instance. It handles the requests of a reader, a node that has not enabled
- * writes, when no process that owns the directory serves it. docs/decisions/0041 explains why its
- * results are consistent although it takes no lock.
+ * writes, when no process that owns the directory serves it. docs/design/processes.md explains why
+ * its results are consistent although it takes no lock.
  *
  * Invariants:
  *  1. All file access goes through node_read_only_fs, which refuses every change.

@@ -1,4 +1,4 @@
-/* Ownership and permissions of new files in a data directory (docs/decisions/0041).
+/* Ownership and permissions of new files in a data directory (docs/design/processes.md).
  *
  * A new file must not lock out the directory's owning user, or users to whom the directory was
  * opened up. It therefore inherits from its directory, and it gets its name only afterwards, so

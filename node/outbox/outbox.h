@@ -1,5 +1,5 @@
 /* Outboxes, which hold the changes that a standalone store has not yet pushed to a cluster
- * (docs/decisions/0124-push.md).
+ * (docs/design/push.md).
  *
  * An outbox is a partitioned table (model/schema/outbox.h). Each commit to the pushed table appends
  * entries to it, in the same commit log record or load. features/push/ reads and removes them.

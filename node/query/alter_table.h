@@ -1,4 +1,4 @@
-/* The schema changes of SQL's ALTER TABLE, DROP TABLE and index statements (docs/decisions/0114).
+/* The schema changes of SQL's ALTER TABLE, DROP TABLE and index statements (docs/design/schema.md).
  * Each function makes one atomic and durable change. It blocks, and runs on the session's thread.
  * After UNKNOWN or TIMEOUT, the change may have been made. */
 #ifndef NODE_QUERY_ALTER_TABLE_H

@@ -1,5 +1,5 @@
-/* Tables that an SQL definition creates or finds (docs/decisions/0084). These functions block, and
- * run on the session's thread. */
+/* Tables that an SQL definition creates or finds (docs/design/schema.md). These functions block,
+ * and run on the session's thread. */
 #ifndef NODE_QUERY_CREATE_TABLE_H
 #define NODE_QUERY_CREATE_TABLE_H
 

@@ -1,5 +1,5 @@
 /* Owned tables: tables of the default keyspace that belong to a definition in an SQLite database
- * (docs/decisions/0057). This file has the operations on the store. vtab/schema/owned.c decides
+ * (docs/design/schema.md). This file has the operations on the store. vtab/schema/owned.c decides
  * when to call them.
  *
  * A table's owning database is recorded in its `extensions` option, after the table's ID. A table

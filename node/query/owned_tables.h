@@ -1,5 +1,5 @@
-/* The names and owning databases of owned tables (docs/decisions/0057). node/client.h has the other
- * operations on owned tables. These functions may be called from any thread. */
+/* The names and owning databases of owned tables (docs/design/schema.md). node/client.h has the
+ * other operations on owned tables. These functions may be called from any thread. */
 #ifndef NODE_QUERY_OWNED_TABLES_H
 #define NODE_QUERY_OWNED_TABLES_H
 

@@ -17,7 +17,7 @@
  *     warning. A trace keeps at most EVENTS_MAX events.
  *  3. Other roles may be allowed to read traces, and spans leave the node. A trace therefore holds
  *     only the redacted text of its statement (base/redact/redact.h), and no bound values.
- *  4. The session ID of a role's request identifies that role (docs/decisions/0075). */
+ *  4. The session ID of a role's request identifies that role (docs/design/access.md). */
 #include <stdio.h>
 #include <unistd.h>
 

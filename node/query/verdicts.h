@@ -1,5 +1,5 @@
 /* What the schema snapshot of a cassandra:// client lacks of its server's schema
- * (docs/decisions/0155). These functions block, and run on the session's thread. */
+ * (docs/design/copy.md). These functions block, and run on the session's thread. */
 #ifndef NODE_QUERY_VERDICTS_H
 #define NODE_QUERY_VERDICTS_H
 

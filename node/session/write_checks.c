@@ -64,7 +64,7 @@ int nodei_check_not_aborted(const struct node_session *session, struct base_err 
                         base_err_text(cause));
 }
 
-/* Tables that are being dropped (docs/decisions/0057). */
+/* Tables that are being dropped (docs/design/schema.md). */
 
 static int check_table_not_dropping(const struct model_table *table, struct base_err *err)
 {

@@ -8,7 +8,7 @@
  * the plain request. Bases therefore affect only the cost.
  *
  * The write of a large transaction is a delta too, whose bases are the parts that the receiver has
- * accepted (docs/decisions/0078-large-rows.md).
+ * accepted (docs/design/network.md).
  *
  * All functions must be called inside an event. */
 #ifndef REPLICATION_CORE_DELTA_H

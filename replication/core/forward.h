@@ -1,5 +1,5 @@
 /* Forwarding: a request to several members of another data centre carries its body there once
- * (docs/decisions/0163-regions.md).
+ * (docs/design/regions.md).
  *
  * One of those members, the relay, gets FORWARD with the body. Each of the others gets
  * FORWARD_AWAIT without it, and the relay passes the body on in FORWARD_BODY. Every member then

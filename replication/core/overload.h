@@ -1,5 +1,5 @@
 /* Overload control: a node starts only the requests that it can finish in time, and refuses the
- * others before they have had any effect (docs/decisions/0170).
+ * others before they have had any effect (docs/design/overload.md).
  *
  * A request that asks to start has a ticket, and one that is running has a permit. Requests that
  * cost about the same, such as the writes to one table, form a class. Each class has a

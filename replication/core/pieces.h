@@ -1,5 +1,5 @@
 /* Messages whose body exceeds repl_config.message_size_max, or what their link is known to carry in
- * a fraction of a timeout (docs/decisions/0078).
+ * a fraction of a timeout (docs/design/network.md).
  *
  * Such a body travels as a series of PIECE requests, one at a time. The caller always drives the
  * series, because a coordinator-only node accepts no requests: it pushes the pieces of a request

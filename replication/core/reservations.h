@@ -1,4 +1,4 @@
-/* Memory reservations for the rows that requests read (docs/decisions/0100).
+/* Memory reservations for the rows that requests read (docs/design/overload.md).
  *
  * There are two pools of `read_bytes_max` each. One covers the reads that the store is executing,
  * and the other the responses that coordinators hold. An attempt at a request first reserves what

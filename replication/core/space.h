@@ -1,6 +1,6 @@
 /* The writes that a replica accepts when its disk is full
  * (docs/design/ordinary-tables.md#a-full-disk), or when it has reached a soft limit
- * (docs/decisions/0168).
+ * (docs/design/writes.md).
  *
  * The soft limits are those of the change feeds and of the batchlog, which holds view updates. A
  * replica checks them before a write is promised, that is, accepted in Paxos or logged in a batch.

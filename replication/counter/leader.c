@@ -1,4 +1,4 @@
-/* The counter leader: the replica that applies counter updates (docs/decisions/0034).
+/* The counter leader: the replica that applies counter updates (docs/design/writes.md).
  *
  * A counter is the sum of its shards. Each shard is identified by a counter id and updated by one
  * host only, and a merge keeps the newest version of each shard. The leader therefore reads its own

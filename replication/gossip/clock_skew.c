@@ -20,7 +20,7 @@
  *  4. The median becomes the reference once a peer has confirmed it. While the local clock or the
  *     median contradicts the reference, the reference is disputed: every round queries all peers, a
  *     measurement from before the dispute counts as agreeing with the reference, and the reference
- *     breaks a tie with the only live peer of a larger cluster (docs/decisions/0053). */
+ *     breaks a tie with the only live peer of a larger cluster (docs/design/writes.md). */
 #include "base/clock.h"
 #include "base/container/compare.h"
 #include "base/log.h"

@@ -1,6 +1,6 @@
 /* Client reports. A coordinator-only node, such as an SQL client over http://, coordinates its own
  * requests, but nobody monitors it. It therefore sends its statistics and its slow statements to
- * one member, which adds them to its own (docs/decisions/0128).
+ * one member, which adds them to its own (docs/design/sql.md).
  *
  * All functions run on the event loop's thread, and none waits. */
 #ifndef REPLICATION_METADATA_CLIENT_REPORTS_H

@@ -6,8 +6,8 @@
  *
  * Invariants:
  *  1. The node is ready (stage MEMBER) once it has a cluster's snapshot and one liveness report,
- *     and knows the cluster's time, against which it checks its own clock (docs/decisions/0053). It
- *     then stays ready.
+ *     and knows the cluster's time, against which it checks its own clock (docs/design/writes.md).
+ *     It then stays ready.
  *  2. An idle node asks nothing while all members are up. It requests liveness when a request
  *     begins and the last report is older than LIVENESS_MAX_AGE_NS, and entries when a reply shows
  *     a higher epoch. It polls until it is ready, and while any member is reported down. Otherwise

@@ -1,5 +1,5 @@
 /* Catching up: what an acceptor does before it forgets a value that it has not written
- * (invariant 3 of acceptor.c, decision 151).
+ * (invariant 3 of acceptor.c, docs/consensus/README.md).
  *
  * A later ACCEPT or DONE proves that the value, if it was chosen, is durable on a majority or is
  * repeated by the later value. It does not say whether the value was chosen. The acceptor therefore

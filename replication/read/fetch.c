@@ -24,9 +24,9 @@
  * without these restrictions.
  *
  * Anti-entropy repair requests all pages but the first as deltas against that one. If it expects a
- * mismatch, it does so already in FIRST, in place of the digests (docs/decisions/0160). A read that
- * needs another data centre also requests deltas if its pages are large. Its basis is the page from
- * FIRST, or the result of the previous round if a SERIAL read is being repeated.
+ * mismatch, it does so already in FIRST, in place of the digests (docs/design/repair.md). A read
+ * that needs another data centre also requests deltas if its pages are large. Its basis is the page
+ * from FIRST, or the result of the previous round if a SERIAL read is being repeated.
  *
  * Invariants:
  *  1. A member gets at most one request for each kind of response, and `next_member` only grows.

@@ -295,7 +295,7 @@ void repli_read_pools_free(struct repl *repl);
 void repli_read_pools_free_later(struct repl *repl);
 /* Returns whether the range's replicas answer the read without waiting for the outcome of Paxos
  * values that they have accepted. That holds at ONE and LOCAL_ONE, and at LOCAL_QUORUM if the
- * outcome may depend on another data centre (docs/decisions/0101). */
+ * outcome may depend on another data centre (docs/design/regions.md). */
 bool repli_read_skips_paxos_wait(const struct repl_read *read,
                                  const struct ring_placement *placement,
                                  const struct ring_range *range);

@@ -1,5 +1,5 @@
-/* Incremental repair, coordinator side (decision 30). A session records which data a repair has
- * compared, so that later repairs can skip it. It has three steps:
+/* Incremental repair, coordinator side (docs/design/repair.md). A session records which data a
+ * repair has compared, so that later repairs can skip it. It has three steps:
  *
  *  1. BEGIN. Each replica returns its watermark, the current position of its store. The job then
  *     compares the ranges and sends the replicas the data that they lack.

@@ -8,7 +8,7 @@
  * mark the compared ranges, and the job records its progress (progress.c).
  *
  * The delivered rows are newer than their receiver's watermark. A second pass, with new watermarks,
- * confirms that all replicas have them, and marks them too (decision 160).
+ * confirms that all replicas have them, and marks them too (docs/design/repair.md).
  *
  * A rebuild (rebuild.h) is a job that copies each range from another replica instead.
  *

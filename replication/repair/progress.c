@@ -1,4 +1,4 @@
-/* The durable progress of an unfinished repair (decision 160), in the format of
+/* The durable progress of an unfinished repair (docs/design/repair.md), in the format of
  * docs/formats/data_directory.md. Full repairs have a record of their own, so that auto repair does
  * not displace it.
  *

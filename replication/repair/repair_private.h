@@ -107,8 +107,8 @@ struct repli_range_request {
  * to must stay valid until the step is closed.
  *  - A fetch is the step of a rebuild (rebuild.h) that copies the range from another replica into
  *    the local store. It increases `bytes_compared`, and on success the rows are durable.
- *  - A check compares the range of the materialized views with their base tables (decision 52). It
- *    increases `repaired`. */
+ *  - A check compares the range of the materialized views with their base tables
+ *    (docs/design/views.md). It increases `repaired`. */
 struct repli_range_fetch *repli_range_fetch_start(struct repl *repl,
                                                   const struct repli_range_request *request);
 struct repli_view_check *repli_view_check_start(struct repl *repl,

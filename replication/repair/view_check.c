@@ -1,5 +1,5 @@
 /* The repair step that checks materialized views against their base tables and deletes the view
- * rows that are outdated (decision 52).
+ * rows that are outdated (docs/design/views.md).
  *
  * The views are read page by page. For a batch of live rows the base rows are read from all
  * replicas at the same time, and the resulting deletions are written before the next batch starts.

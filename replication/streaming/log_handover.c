@@ -1,6 +1,6 @@
-/* Handover of change logs (docs/decisions/0066). A decommissioning node sends each of its logs, own
- * or adopted, to a quorum of the members that stay. A log is thus unreadable only while a quorum
- * is, which every reader notices.
+/* Handover of change logs (docs/design/feeds.md). A decommissioning node sends each of its logs,
+ * own or adopted, to a quorum of the members that stay. A log is thus unreadable only while a
+ * quorum is, which every reader notices.
  *
  * Invariants:
  *  1. A round visits every table that captures changes, and sends the logs that the receivers do

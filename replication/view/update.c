@@ -1,11 +1,11 @@
-/* Materialized view maintenance on a base table replica (docs/decisions/0035).
+/* Materialized view maintenance on a base table replica (docs/design/views.md).
  *
  * If the schema has views, repli_store_submit() passes every write through this file. A write to a
  * table with views is held until the existing rows have been read. The resulting view updates are
  * stored as a batchlog entry, in one group with the base write and with the updates that this node
  * owns. They are then sent to the view's replicas like any coordinated write.
  *
- * Large view updates are stored in pieces, each with its own entry (docs/decisions/0168). The base
+ * Large view updates are stored in pieces, each with its own entry (docs/design/views.md). The base
  * write is never split, and is stored with the last piece.
  *
  * Invariants:

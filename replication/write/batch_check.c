@@ -1,4 +1,4 @@
-/* The check that precedes a logged batch (docs/decisions/0168).
+/* The check that precedes a logged batch (docs/design/writes.md).
  *
  * A batch that its batchlog endpoints have stored must be completed, but the endpoints do not know
  * whether the replicas have reached a soft limit (replication/core/space.h). The coordinator

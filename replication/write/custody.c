@@ -1,5 +1,5 @@
 /* Custody: a member takes over the copies that a coordinator-only node owes to other data centres
- * (docs/decisions/0163-regions.md). Such a node is a client's process, which may exit as soon as it
+ * (docs/design/regions.md). Such a node is a client's process, which may exit as soon as it
  * has its response.
  *
  * If the consistency level needs no other data centre, the coordinator sends nothing there, and the

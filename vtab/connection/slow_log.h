@@ -1,4 +1,4 @@
-/* The lines of the slow-query log that describe SQL statements (docs/decisions/0128). */
+/* The lines of the slow-query log that describe SQL statements (docs/design/sql.md). */
 #ifndef VTAB_CONNECTION_SLOW_LOG_H
 #define VTAB_CONNECTION_SLOW_LOG_H
 

@@ -1,4 +1,4 @@
-/* Times the statements on a replicated database for the slow-query log (docs/decisions/0128).
+/* Times the statements on a replicated database for the slow-query log (docs/design/sql.md).
  *
  * The file's lock times a transaction, which outside BEGIN is one statement. Only SQLite's profile
  * callback can time the statements within a transaction. The application may replace that callback

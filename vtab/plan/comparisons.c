@@ -1,5 +1,5 @@
 /* Refuses the comparisons that SQLite would evaluate wrongly on a strict table
- * (docs/decisions/0126). SQLite offers a virtual table no term under NOT, OR or a function, and
+ * (docs/design/sql.md). SQLite offers a virtual table no term under NOT, OR or a function, and
  * compares by storage class there, so that every number precedes every time. This file finds such
  * terms in the statement's text, with the values of its parameters.
  *

@@ -49,7 +49,7 @@ const struct model_index *vtabi_find_index(const struct vtabi_table *table,
 /* Returns true if `in` is TEXT that a column of this textual type can hold. */
 bool vtabi_is_valid_text(const struct model_type *type, sqlite3_value *in);
 /* Returns INVALID if a text column is to be looked up by a number that is not a literal. SQLite may
- * compare such a number numerically, so that 5 equals '05' (docs/decisions/0086). */
+ * compare such a number numerically, so that 5 equals '05' (docs/design/sql.md). */
 BASE_MUST int vtabi_check_text_operand(const struct vtabi_table *table,
                                        const struct model_column *column, sqlite3_value *in,
                                        bool is_literal, struct base_err *err);

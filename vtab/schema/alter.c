@@ -1,4 +1,4 @@
-/* The SQL function ringlet_alter, and its statements on columns (docs/decisions/0114).
+/* The SQL function ringlet_alter, and its statements on columns (docs/design/schema.md).
  *
  * A statement on a partitioned table has three steps:
  *  1. It derives the schema change, and rewrites sqlite_schema in a transaction of its own.

@@ -1,5 +1,5 @@
 /* Declares a table's columns to SQLite, applies and stores the definition that its CQL table keeps
- * (docs/decisions/0084), and keeps the shadow table of the attach form. model/sql/text/ parses
+ * (docs/design/schema.md), and keeps the shadow table of the attach form. model/sql/text/ parses
  * definitions.
  *
  * NOT NULL and DEFAULT are not declared. SQLite enforces neither for a virtual table, but it would

@@ -1,4 +1,4 @@
-/* DROP TABLE in a database that mirrors a keyspace (mirror.h, docs/decisions/0115). The statement
+/* DROP TABLE in a database that mirrors a keyspace (mirror.h, docs/design/schema.md). The statement
  * removes only the definition, and COMMIT deletes the table.
  *
  * A cluster cannot rebuild a table, but a script learns that only from its RENAME, which follows

@@ -1,5 +1,5 @@
 /* The CQL tables that belong to a definition, and are created, renamed and dropped with it
- * (docs/decisions/0057). */
+ * (docs/design/schema.md). */
 #ifndef VTAB_SCHEMA_OWNED_H
 #define VTAB_SCHEMA_OWNED_H
 

@@ -1,5 +1,5 @@
 /* A vector search, which is a ranked read (ranked.c) in the order of the distance from the operand
- * of MATCH, and then of the primary key (docs/decisions/0108).
+ * of MATCH, and then of the primary key (docs/design/vectors.md).
  *
  * 1. A search with k has one round, which is widened until k rows pass its terms. A row that seems
  *    to fail a term is still returned, but does not count. SQLite alone decides such a term, so it

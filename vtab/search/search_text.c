@@ -1,4 +1,4 @@
-/* Reads the SELECT that a vector search stands in (search_text.h, docs/decisions/0108).
+/* Reads the SELECT that a vector search stands in (search_text.h, docs/design/vectors.md).
  *
  * SQLite does not say which use of the table a cursor serves, so every answer must hold for all the
  * uses that it could be. The text is well formed, because SQLite has parsed it. Whatever this file

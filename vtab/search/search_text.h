@@ -1,4 +1,4 @@
-/* What the text of the running statement says about a vector search (docs/decisions/0108). The
+/* What the text of the running statement says about a vector search (docs/design/vectors.md). The
  * functions read the views and triggers that the statement uses too, which can cost a query on each
  * database. They return OK or NOMEM, and may be called only from xFilter. */
 #ifndef VTAB_SEARCH_SEARCH_TEXT_H

@@ -2,7 +2,7 @@
  *
  * SQLite does not report which statement is calling, so these functions read the text of the
  * statements that are running on the connection. Their results may select an optimization or a
- * refusal, but never rows or stored values (docs/decisions/0086, which lists the exceptions). Call
+ * refusal, but never rows or stored values (docs/design/sql.md, which lists the exceptions). Call
  * them from a virtual table method. */
 #ifndef VTAB_SQLITE_STATEMENT_H
 #define VTAB_SQLITE_STATEMENT_H

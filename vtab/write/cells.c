@@ -264,7 +264,7 @@ bool vtabi_takes_default(struct vtabi_write *w, int column)
     if (!w->insert)
         return false;
 
-    /* SQLite passes an omitted column as NULL (docs/decisions/0111). */
+    /* SQLite passes an omitted column as NULL (docs/design/sql.md). */
     const enum vtabi_source source =
         vtabi_find_source(vtabi_write_get_statement(w), vtabi_column_name(table, column));
     return source == VTABI_SOURCE_NONE ||

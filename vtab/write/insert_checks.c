@@ -1,6 +1,6 @@
 /* Refuses the INSERTs that would silently store or return something else than they specify, because
  * SQLite passes too little to xUpdate. The statement's text supplies the missing facts, and selects
- * only refusals (docs/decisions/0086 and 0111). */
+ * only refusals (docs/design/sql.md). */
 #include "vtab/write/write.h"
 
 /* Returns INVALID if the INSERT stores a default in a column that its

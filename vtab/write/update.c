@@ -10,7 +10,7 @@
  * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
  *    names, with the expiry time of the row that the scan found. An UPDATE that sets ttl reads the
  *    row again and writes all of it. So does an UPDATE of the key, which also deletes the old row
- *    (docs/decisions/0082).
+ *    (docs/design/sql.md).
  * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
  *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that

@@ -1,5 +1,5 @@
 /* Chooses the timestamp and the expiry times of a write, from the hidden columns writetime and ttl,
- * the existing row and the table's default (docs/decisions/0082). */
+ * the existing row and the table's default (docs/design/sql.md). */
 #include "vtab/write/write.h"
 
 sqlite3_value *vtabi_get_hidden_value(const struct vtabi_write *w, enum vtabi_hidden_column kind)
@@ -50,7 +50,7 @@ static bool is_selected(struct vtabi_write *w, const char *column)
 }
 
 /* Returns true for an INSERT ... SELECT that names ttl. Its NULL is what a permanent row reads as,
- * and only the statement's text distinguishes it from an omitted column (docs/decisions/0111). */
+ * and only the statement's text distinguishes it from an omitted column (docs/design/sql.md). */
 static bool selects_ttl(struct vtabi_write *w)
 {
     struct vtabi_table *table = w->table;

@@ -1,5 +1,5 @@
 /* Finds the stored rows that a frame updates, so that they keep their expiry and their other
- * values, as they do in SQL's UPDATE (docs/decisions/0082). */
+ * values, as they do in SQL's UPDATE (docs/design/sql.md). */
 #include "base/consistency.h"
 #include "bindings/c/import/load.h"
 #include "model/row/read.h"

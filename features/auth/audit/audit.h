@@ -1,5 +1,5 @@
 /* The audit log, which records who sent which statement, command or login to this node, and the
- * outcome. docs/reference/access.md describes the records, and docs/decisions/0073 the design.
+ * outcome. docs/reference/access.md describes the records, and docs/design/access.md the design.
  *
  * A server calls auth_audit_admit() before it starts a request, and records the request when the
  * outcome is known. Records are redacted, filtered and queued in memory, and a thread writes them.

@@ -1,5 +1,5 @@
 /* What a restore removes from its target apart from rows, and the user's consent to that
- * (target_private.h, docs/decisions/0102). */
+ * (target_private.h, docs/design/copy.md). */
 #include <stdio.h>
 
 #include "features/backup/local/load.h"

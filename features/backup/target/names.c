@@ -2,7 +2,7 @@
  *
  * An owned table belongs to the virtual table that has created it without naming a keyspace. That
  * is its definition. The SQLite database file lists its definitions in a registry
- * (docs/decisions/0057).
+ * (docs/design/schema.md).
  *
  * The registry identifies a definition's table by its original ID, which a loaded table inherits.
  * A table gets the name that the registry has for that ID. Neither a restore nor a rename changes

@@ -3,10 +3,10 @@
  * Rows are written one by one with new timestamps, and the target's other roles stay. Truncating
  * the tables instead would give the default superuser its default password for a while.
  *
- * Grants refer to IDs (docs/decisions/0072). A role keeps the ID that it has in the backup. A grant
- * is written only for the object that it named, or for one that the restore creates or replaces.
- * The grants are written first and take effect with their role, so a run that is repeated after a
- * failure makes the same decisions. */
+ * Grants refer to IDs (docs/design/access.md). A role keeps the ID that it has in the backup. A
+ * grant is written only for the object that it named, or for one that the restore creates or
+ * replaces. The grants are written first and take effect with their role, so a run that is repeated
+ * after a failure makes the same decisions. */
 #include <stdio.h>
 #include <stdlib.h>
 

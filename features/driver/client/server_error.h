@@ -24,7 +24,7 @@ enum driver_retry driver_retry(const struct cql_error *error, bool is_idempotent
 /* The errors that are recognized by their messages. The native protocol reports all of these as
  * "Invalid", so only the text tells them apart. No other file of features/driver/ depends on a
  * server's wording, which Apache Cassandra and Ringlet share. A match may only choose a message, or
- * another attempt at a request that was refused (decision 142). */
+ * another attempt at a request that was refused (docs/design/access.md). */
 enum driver_server_error {
     DRIVER_ERROR_OTHER,
     DRIVER_ERROR_BATCH_SIZE,    /* a batch exceeds batch_size_fail_threshold */

@@ -1,6 +1,6 @@
 /* The text of migrations: the statements that ringlet_alter takes, the changes that they make to a
- * definition, and the list of a table's SQL indexes (docs/decisions/0114). Results are allocated in
- * `arena`, and may borrow from the arguments. */
+ * definition, and the list of a table's SQL indexes (docs/design/schema.md). Results are allocated
+ * in `arena`, and may borrow from the arguments. */
 #ifndef MODEL_SQL_TEXT_ALTER_H
 #define MODEL_SQL_TEXT_ALTER_H
 

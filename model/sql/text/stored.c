@@ -1,5 +1,5 @@
-/* The definition that a CQL table stores (docs/decisions/0084). Only ringlet_alter rewrites it, so
- * its readers allow for the ALTER TABLE statements of CQL that have run since. */
+/* The definition that a CQL table stores (docs/design/schema.md). Only ringlet_alter rewrites it,
+ * so its readers allow for the ALTER TABLE statements of CQL that have run since. */
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/alter.h"
 #include "model/sql/text/parser.h"

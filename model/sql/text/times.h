@@ -1,5 +1,5 @@
 /* The SQL types of a table's columns (model/sql/time.h), which follow from its schema and its
- * definition (docs/decisions/0113). Types are static or belong to the schema. */
+ * definition (docs/design/sql.md). Types are static or belong to the schema. */
 #ifndef MODEL_SQL_TEXT_TIMES_H
 #define MODEL_SQL_TEXT_TIMES_H
 
@@ -7,7 +7,7 @@
 #include "model/sql/time.h"
 
 /* Returns true if the table, or the base table of a view, is *strict*: SQL refuses the values that
- * SQLite could compare wrongly (docs/decisions/0126). */
+ * SQLite could compare wrongly (docs/design/sql.md). */
 bool sql_is_strict(const struct model_schema *schema, const struct model_table *table);
 
 /* Returns the SQL type of a column of `table`, which belongs to `schema`. `declared` is the column

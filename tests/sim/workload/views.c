@@ -1,9 +1,9 @@
 /* Materialized views: after healing and repair, each view shows exactly the rows of its base table.
  * The writes and the comparison are those of tests/lib/view_lib.h.
  *
- * Decision 35 lists two cases in which a view may differ, and the workload avoids both. A run has
- * either TTLs or equal timestamps, never both. And where a write that no quorum acknowledged can be
- * lost with a replica, the client repeats that write before the comparison. */
+ * docs/design/views.md lists two cases in which a view may differ, and the workload avoids both. A
+ * run has either TTLs or equal timestamps, never both. And where a write that no quorum
+ * acknowledged can be lost with a replica, the client repeats that write before the comparison. */
 #include "base/clock.h"
 #include "base/consistency.h"
 #include "replication/replication.h"

@@ -39,7 +39,7 @@ REFUSAL = re.compile("|".join([
 COLLATED_NUMBER = re.compile(r"[ (]-?[\d.e]+ COLLATE")
 UNTYPED_REFUSAL = "could compare this value without the column's type"
 UNCHECKABLE = "ringlet_last_write_wins"  # The remedy for a transaction that CQL cannot check.
-FAILED_COPY_REFUSAL = "a copy had failed"  # A transaction has dropped a table after a failed write (decision 115).
+FAILED_COPY_REFUSAL = "a copy had failed"  # A transaction has dropped a table after a failed write (docs/design/schema.md).
 # The further refusals with CQL only. Any other backend fails the run with them.
 FOREIGN_REFUSAL = re.compile("|".join([
     "also SET ringlet_ttl",  # The expiry of a row without values is unknown.

@@ -157,7 +157,7 @@ static void flush_large_file(struct store_tables *w)
     ck_ok(lsm_quiesce(w->s.store, &w->s.err), w->s.err);
 }
 
-/* The caller may be a thread that all tables share (docs/decisions/0169). */
+/* The caller may be a thread that all tables share (docs/design/overload.md). */
 TEST_LOOP(large_files_are_removed_in_the_background, 0, 4)
 {
     const bool drops = _i & 1, is_full = _i & 2;

@@ -1,4 +1,4 @@
-"""URLs, connections and queries. The dialect keeps SQLite's name and transactions (docs/decisions/0119)."""
+"""URLs, connections and queries. The dialect keeps SQLite's name and transactions (docs/design/python.md)."""
 
 from typing import Any, Callable, Iterator
 from urllib.parse import quote, urlencode

@@ -1,4 +1,4 @@
-/* Tests that what a quorum has accepted can always be applied (docs/decisions/0168), and that a
+/* Tests that what a quorum has accepted can always be applied (docs/design/writes.md), and that a
  * partition which stays undecided is reported. Without these tests, a full change feed, a full
  * batchlog or large view updates could block a partition, or leave half of a batch. */
 #include <string.h>
