@@ -18,12 +18,10 @@ struct base_versions {
 #define BASE_VERSION_LEAST 8
 #define BASE_VERSION_GREATEST 10
 /* The latest version that changed a file format. Later ones changed only messages. A member's
- * directory records this version, so that its former release still opens it after a refusal. */
+ * directory records this version, so that it can be downgraded during a rolling upgrade. */
 #define BASE_VERSION_OF_FORMATS 7
 /* The remedy in errors about a version below BASE_VERSION_LEAST, which is that of release 0.7.0. */
-#define BASE_UPGRADE_REMEDY                                                                        \
-    "first run release 0.7.0 on all members, until `ringlet describecluster` shows messages "      \
-    "version 8 on each"
+#define BASE_UPGRADE_REMEDY "stop all members of the cluster, and then start them with this release"
 #define BASE_VERSIONS ((struct base_versions){BASE_VERSION_LEAST, BASE_VERSION_GREATEST})
 
 enum base_message_flag {

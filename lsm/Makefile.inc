@@ -152,6 +152,7 @@ liblsm_la_SOURCES = \
 	lsm/sstable/block_map.c \
 	lsm/sstable/block_map.h \
 	lsm/sstable/block_unpack.c \
+	lsm/sstable/block_version1.c \
 	lsm/sstable/cursor.c \
 	lsm/sstable/cursor.h \
 	lsm/sstable/format.c \

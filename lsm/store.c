@@ -591,6 +591,23 @@ static int drop_unopened_tables(struct lsm_store *store, struct base_err *err)
     return rc;
 }
 
+/* Rewrites the table's SSTables if one has an earlier format version, whose blocks are slow to read
+ * and cannot be streamed. After a failure they stay readable, and the next open tries again. */
+static void upgrade_format(struct lsm_table *table)
+{
+    struct lsmi_version *version = lsmi_version_acquire(table);
+    bool is_outdated = false;
+    for (size_t i = 0; i < version->sstable_count; i++)
+        is_outdated |= lsmi_sst_info(version->sstables[i])->format_version == 1;
+    lsmi_version_release(version);
+
+    struct base_err err = {0};
+    if (is_outdated && lsm_upgrade_sstables(table, false, NULL, &err) != BASE_OK)
+        base_logf(table->store->options.log, BASE_LOG_WARN,
+                  "cannot rewrite SSTables of format version 1; run `ringlet upgradesstables`: %s",
+                  err.text);
+}
+
 int lsm_replay(struct lsm_store *store, struct base_err *err)
 {
     if (store->replayed)
@@ -620,6 +637,7 @@ int lsm_replay(struct lsm_store *store, struct base_err *err)
     lsmi_changes_finish_replay(store);
     const struct lsmi_tables tables = lsmi_tables_acquire(store);
     for (size_t i = 0; i < tables.count; i++) {
+        upgrade_format(tables.items[i]);
         lsmi_compact_schedule(tables.items[i]);
         lsmi_index_schedule_build(tables.items[i]);
     }

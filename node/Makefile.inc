@@ -112,6 +112,7 @@ libnode_la_SOURCES = \
 	node/core/guardrails.h \
 	node/core/node.c \
 	node/core/parts.h \
+	node/core/origin.c \
 	node/core/progress.c \
 	node/core/progress.h \
 	node/core/registry.c \

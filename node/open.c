@@ -38,9 +38,19 @@
 
 /* The data directory. */
 
-static const char *const data_directory_entries[] = {
-    "LOCK",        "catalog", "store",   "token", "ringlet.yaml",     "socket",
-    "checkpoints", "data",    "cdc_raw", "audit", NODE_SLOW_LOG_FILE, NODE_SLOW_LOG_FILE ".1"};
+static const char *const data_directory_entries[] = {"LOCK",
+                                                     "catalog",
+                                                     "store",
+                                                     "token",
+                                                     "ringlet.yaml",
+                                                     "socket",
+                                                     "checkpoints",
+                                                     "reserve",
+                                                     "data",
+                                                     "cdc_raw",
+                                                     "audit",
+                                                     NODE_SLOW_LOG_FILE,
+                                                     NODE_SLOW_LOG_FILE ".1"};
 
 /* The result of listing a directory that is to become a data directory. */
 struct contents {

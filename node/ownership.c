@@ -283,6 +283,8 @@ void nodei_release_ownership(struct node *node)
     nodei_conflicts_close(node);
     if (owned && node->catalog)
         nodei_counter_id_close(node);
+    if (owned && node->settings.is_cluster_member && node->counter_id.closed_cleanly)
+        (void)!nodei_origin_close(node, NULL);
 
     cat_close(node->catalog);
     node->catalog = NULL;
@@ -394,6 +396,8 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
     if (is_identity_changed && !node->temporary)
         BASE_TRY(sync_parent(node, err));
 
+    BASE_TRY(nodei_versions_upgrade_log(node, err));
+
     BASE_TRY(open_executor(node, err));
     BASE_TRY(nodei_timestamps_open(node, err));
     if (!node->settings.is_cluster_member) {
@@ -404,6 +408,9 @@ static int open_components(struct node *node, const struct nodei_daemon *daemon,
     BASE_TRY(nodei_counter_id_open(node, err));
     if (is_identity_changed || node->settings.is_cluster_member)
         BASE_TRY(nodei_begin_generation(node, err));
+
+    if (node->settings.is_cluster_member)
+        BASE_TRY(nodei_origin_open(node, err));
 
     BASE_TRY(open_store(node, err));
     BASE_TRY(node->features->backup.open(node, err));

@@ -156,8 +156,8 @@ struct base_slice repl_dc(const struct repl *repl);
  * still regard this one as DOWN, they would count two replicas as down and reject QUORUM
  * requests. */
 bool repl_is_seen_by_peers(struct repl *repl);
-/* Returns whether this node has found that it runs on an old copy of its data directory, and has
- * not been repaired since. */
+/* Returns whether this node runs on a copy of its data directory that is or may be outdated, and
+ * has not been repaired since. */
 bool repl_is_rolled_back(const struct repl *repl);
 /* Returns the ring index of a member that is down and without which this leaving node cannot hand
  * over its ranges, or -1 if there is none. */

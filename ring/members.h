@@ -170,6 +170,9 @@ int64_t ring_get_table_repaired_s(const struct ring_state *state, const struct m
 BASE_MUST int ring_state_encode(const struct ring_state *state, struct base_buf *out);
 BASE_MUST int ring_state_decode(struct base_slice bytes, struct ring_state **out,
                                 struct base_err *err);
+/* Returns false if the log entries that led to an encoded snapshot follow rules that this release
+ * does not have. */
+bool ring_state_has_replayable_log(struct base_slice bytes);
 /* Returns true if the snapshot satisfies all invariants. Used by tests and the simulator. */
 bool ring_state_check(const struct ring_state *state);
 

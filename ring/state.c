@@ -29,8 +29,9 @@ enum {
     VERSION_WITHOUT_SHORT_GRACE = 6,
     VERSION_WITHOUT_LOSSES = 5,
     VERSION_WITHOUT_HISTORY = 4,
-    FLAG_VOTER = 1, /* the member is a Paxos acceptor of the metadata log */
-    FLAG_GONE = 2,  /* the member has left, and the cluster does not wait for its data */
+    VERSION_WITHOUT_MOVES = 1, /* no release has written 2 or 3 */
+    FLAG_VOTER = 1,            /* the member is a Paxos acceptor of the metadata log */
+    FLAG_GONE = 2,             /* the member has left, and the cluster does not wait for its data */
     /* the member is excluded from repair and must stream its data again */
     FLAG_EXCLUDED = 4
 };
@@ -496,7 +497,8 @@ int ring_state_encode(const struct ring_state *state, struct base_buf *out)
     return base_buf_end_or_undo(out, before);
 }
 
-static int get_member(struct base_reader *in, struct base_arena *arena, struct ring_member *out)
+static int get_member(struct base_reader *in, uint8_t version, struct base_arena *arena,
+                      struct ring_member *out)
 {
     uint8_t member_state, flags;
     size_t token_count;
@@ -515,13 +517,16 @@ static int get_member(struct base_reader *in, struct base_arena *arena, struct r
     BASE_TRY(ringi_get_tokens(in, arena, &out->tokens, &token_count));
     out->token_count = (uint32_t)token_count;
 
-    if (!base_get_i64le(in, &out->repaired_s) || !base_get_u8(in, &out->version))
+    if (version == VERSION_WITHOUT_MOVES)
+        out->version = 1;
+    else if (!base_get_i64le(in, &out->repaired_s) || !base_get_u8(in, &out->version))
         return BASE_E_CORRUPT;
     return BASE_OK;
 }
 
 /* Decodes the members and validates each one in isolation. */
-static int get_members(struct base_reader *in, struct ring_state *state, struct base_err *err)
+static int get_members(struct base_reader *in, uint8_t version, struct ring_state *state,
+                       struct base_err *err)
 {
     uint64_t count;
 
@@ -537,7 +542,7 @@ static int get_members(struct base_reader *in, struct ring_state *state, struct 
         return base_err_no_memory(err, "ring");
 
     for (size_t i = 0; i < count; i++) {
-        int rc = get_member(in, &state->arena, &members[i]);
+        int rc = get_member(in, version, &state->arena, &members[i]);
         const char *problem = rc == BASE_OK ? validate_member(&members[i]) : "malformed record";
         if (rc == BASE_E_NOMEM)
             return base_err_set(err, rc, "ring: out of memory");
@@ -708,7 +713,8 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
     const char *problem = NULL;
     bool distinct;
 
-    if (!base_get_u8(&in, &version) || version < VERSION_WITHOUT_HISTORY || version > VERSION)
+    if (!base_get_u8(&in, &version) || version > VERSION ||
+        (version < VERSION_WITHOUT_HISTORY && version != VERSION_WITHOUT_MOVES))
         return base_err_set(err, version ? BASE_E_VERSION : BASE_E_CORRUPT,
                             "ring: unsupported version %u (this program supports %d to %d)",
                             version, VERSION_WITHOUT_HISTORY, VERSION);
@@ -716,8 +722,9 @@ static int decode_state(struct base_slice bytes, struct ring_state *state, struc
         !base_get_bytes(&in, &name))
         return base_err_set(err, BASE_E_CORRUPT, "ring: truncated data");
 
-    BASE_TRY(get_members(&in, state, err));
-    BASE_TRY(base_err_explain(err, get_all_moves(&in, state), "ring: pending ranges"));
+    BASE_TRY(get_members(&in, version, state, err));
+    if (version > VERSION_WITHOUT_MOVES)
+        BASE_TRY(base_err_explain(err, get_all_moves(&in, state), "ring: pending ranges"));
     if (version > VERSION_WITHOUT_HISTORY)
         BASE_TRY(get_history(&in, state, err));
     if (version > VERSION_WITHOUT_LOSSES &&
@@ -749,6 +756,11 @@ int ring_state_decode(struct base_slice bytes, struct ring_state **out, struct b
     else
         ring_state_release(state);
     return rc;
+}
+
+bool ring_state_has_replayable_log(struct base_slice bytes)
+{
+    return !bytes.len || bytes.data[0] != VERSION_WITHOUT_MOVES;
 }
 
 /* Invariant check. */

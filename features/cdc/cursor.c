@@ -5,6 +5,7 @@
 #include "base/checksum.h"
 
 enum {
+    VERSION_WITHOUT_PLACEMENT = 1,
     VERSION = 2,
     FLAG_HAS_DELIVERED = 1,
     FLAG_HAS_MOVED = 2,
@@ -115,7 +116,7 @@ int cdci_cursor_encode(const struct cdci_cursor *cursor, struct base_uuid table_
 
 /* Decoding. These functions return INVALID for malformed input. */
 
-static int get_fields(struct base_reader *in, struct cdci_cursor *c)
+static int get_fields(struct base_reader *in, uint8_t version, struct cdci_cursor *c)
 {
     uint64_t *const numbers[] = {
         &c->first_read_ns,   &c->truncated_epoch,   &c->schema_epoch,   &c->quorum,
@@ -123,12 +124,19 @@ static int get_fields(struct base_reader *in, struct cdci_cursor *c)
         &c->definition_hash, &c->skipped_position,  &c->raised_epoch,   &c->placement_hash,
     };
 
-    for (size_t i = 0; i < BASE_COUNT(numbers); i++)
+    for (size_t i = 0; i < BASE_COUNT(numbers) - (version == VERSION_WITHOUT_PLACEMENT); i++)
         if (!base_get_varint(in, numbers[i]))
             return BASE_E_INVALID;
     if (c->lost_log_count > UINT32_MAX || (c->first_read_ns && !c->quorum) ||
         (c->partial_events && !base_get_uuid(in, &c->partial_id)))
         return BASE_E_INVALID;
+
+    /* That version did not count the logs that a leaving node gave to one member. Any member may
+     * thus have all copies of an unread write, until the cursor has caught up. */
+    if (version == VERSION_WITHOUT_PLACEMENT && c->quorum > c->lost_log_count) {
+        c->quorum = c->lost_log_count + 1;
+        c->recovery_position = 0;
+    }
 
     while (base_reader_left(in)) {
         uint64_t key, packed;
@@ -157,11 +165,8 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
         !base_get_u8(&in, &version))
         return BASE_E_INVALID;
 
-    if (version != VERSION) {
-        *problem =
-            version < VERSION
-                ? "is from release 0.3.0; read from it with release 0.5.0, and use the new cursor"
-                : "is from a later release; upgrade this program";
+    if (version != VERSION && version != VERSION_WITHOUT_PLACEMENT) {
+        *problem = "is from a later release; upgrade this program";
         return BASE_E_INVALID;
     }
 
@@ -176,7 +181,7 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
 
     c->has_delivered = flags & FLAG_HAS_DELIVERED;
     c->has_moved = flags & FLAG_HAS_MOVED;
-    return get_fields(&in, c);
+    return get_fields(&in, version, c);
 }
 
 int cdci_cursor_decode(struct base_slice text, struct base_uuid table_id, struct cdci_cursor *out,

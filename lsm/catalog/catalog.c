@@ -282,18 +282,13 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
     return rc;
 }
 
-int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
-                    struct base_slice ring, const char *name, struct base_slice value,
-                    struct base_err *err)
+/* Replaces the log, which ends at `last`, with a snapshot. Also writes `extra`, unless it is
+ * NULL. */
+static int replace_log(struct cat_catalog *cat, uint64_t last, const struct model_schema *schema,
+                       struct base_slice ring, const struct cat_pair *extra, struct base_err *err)
 {
-    char text[KEY_LEN_MAX];
-    uint64_t last;
     struct retained retained, none = {schema->epoch + 1, 0};
     struct log_write w = {0};
-
-    BASE_TRY(read_last_epoch(cat, &last, err));
-    if (schema->epoch <= last)
-        return report_stale(schema->epoch, last, err);
     BASE_TRY(read_retained_range(cat, last, &retained, err));
 
     int rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - retained.first), err);
@@ -303,11 +298,35 @@ int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
 
         w.pairs[w.count++] = (struct cat_pair){.key = key_retained,
                                                .value = encode_retained_range(w.retained, &none)};
-        w.pairs[w.count++] = (struct cat_pair){.key = local_key(text, name), .value = value};
+        if (extra)
+            w.pairs[w.count++] = *extra;
         rc = cat->ops->write(cat, w.pairs, w.count, err);
     }
 
     log_write_fini(&w);
+    return rc;
+}
+
+int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
+                    struct base_slice ring, const char *name, struct base_slice value,
+                    struct base_err *err)
+{
+    char text[KEY_LEN_MAX];
+    uint64_t last;
+    BASE_TRY(read_last_epoch(cat, &last, err));
+    if (schema->epoch <= last)
+        return report_stale(schema->epoch, last, err);
+
+    const struct cat_pair local = {.key = local_key(text, name), .value = value};
+    return replace_log(cat, last, schema, ring, &local, err);
+}
+
+int cat_log_clear(struct cat_catalog *cat, struct base_slice ring, struct base_err *err)
+{
+    struct model_schema *schema;
+    BASE_TRY(cat_schema_load(cat, &schema, err));
+    const int rc = replace_log(cat, schema->epoch, schema, ring, NULL, err);
+    model_schema_release(schema);
     return rc;
 }
 

@@ -88,6 +88,8 @@ BASE_MUST int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct bas
 BASE_MUST int cat_log_install(struct cat_catalog *cat, const struct model_schema *schema,
                               struct base_slice ring, const char *name, struct base_slice value,
                               struct base_err *err);
+/* Deletes all log entries, and stores `ring` in the same transaction. The epoch stays. */
+BASE_MUST int cat_log_clear(struct cat_catalog *cat, struct base_slice ring, struct base_err *err);
 /* Sets *first to the epoch of the oldest retained entry, or to the last epoch + 1 if there is
  * none. */
 BASE_MUST int cat_log_first(struct cat_catalog *cat, uint64_t *first, struct base_err *err);

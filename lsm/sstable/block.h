@@ -116,6 +116,9 @@ static inline size_t lsmi_block_cost(const struct lsmi_block *b)
  * it is large enough; `spare` may be NULL. Fails with CORRUPT or NOMEM. */
 BASE_MUST int lsmi_block_unpack(struct base_slice packed, struct lsmi_block **spare,
                                 struct lsmi_block **out);
+/* Does the same for a data block of format version 1. */
+BASE_MUST int lsmi_block_unpack_version1(struct base_slice block, struct lsmi_block **spare,
+                                         struct lsmi_block **out);
 /* Validates the index block in b->bytes and sets the fields that point into it. Returns false if it
  * is malformed. */
 BASE_MUST bool lsmi_block_parse_index(struct lsmi_block *b);

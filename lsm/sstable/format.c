@@ -44,8 +44,9 @@ const char *lsmi_frame_open(struct base_slice bytes, uint64_t salt, uint64_t off
     if (base_checksum_seeded(bytes.data, bytes.len - 8, salt + offset) !=
         base_get_le64(trailer + 5))
         return "checksum mismatch";
-    *out = (struct lsmi_frame){
-        {bytes.data, bytes.len - LSMI_FRAME_TRAILER}, trailer[0], base_get_le32(trailer + 1)};
+    *out = (struct lsmi_frame){.payload = {bytes.data, bytes.len - LSMI_FRAME_TRAILER},
+                               .compressor = trailer[0],
+                               .size = base_get_le32(trailer + 1)};
     if (out->compressor == BASE_COMPRESS_NONE && out->size != out->payload.len)
         return "length mismatch";
     return NULL;
@@ -125,11 +126,9 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
         return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: checksum mismatch",
                             (unsigned long long)offset);
 
-    if (version < LSMI_SST_VERSION)
-        return base_err_set(err, BASE_E_VERSION,
-                            "format version %u predates Ringlet's first release (supported: %d); "
-                            "reload the data, or read it with the version that wrote it",
-                            version, LSMI_SST_VERSION);
+    if (version == 0)
+        return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid version",
+                            (unsigned long long)offset);
     if (version > LSMI_SST_VERSION)
         return base_err_set(err, BASE_E_VERSION,
                             "format version %u was written by a later version of Ringlet "
@@ -150,6 +149,7 @@ int lsmi_footer_decode(struct base_slice tail, uint64_t file_size, struct lsmi_f
         .metadata_offset = base_get_le64(p + 48),
         .metadata_len = base_get_le64(p + 56),
         .levels = base_get_le32(p + 64),
+        .version = version,
     };
     if (base_get_le32(p + 68) != 0 || !has_contiguous_sections(&f, offset))
         return base_err_set(err, BASE_E_CORRUPT, "footer at offset %llu: invalid section directory",

@@ -26,7 +26,8 @@ enum { LSMI_FRAME_TRAILER = 13 };
 struct lsmi_frame {
     struct base_slice payload;
     uint8_t compressor;
-    uint32_t size; /* uncompressed */
+    bool is_version1; /* of its file; false unless the caller of lsmi_frame_open() sets it */
+    uint32_t size;    /* uncompressed */
 };
 /* Appends the frame trailer to the payload that begins at buf->data + start. `offset` is the
  * frame's position in the file. */
@@ -62,7 +63,8 @@ struct lsmi_footer {
     uint64_t root_offset, root_len;
     uint64_t filter_offset, filter_len; /* filter_len is 0 if there is no filter */
     uint64_t metadata_offset, metadata_len;
-    uint32_t levels; /* index levels, including the root */
+    uint32_t levels;  /* index levels, including the root */
+    uint32_t version; /* ignored by lsmi_footer_encode() */
 };
 void lsmi_footer_encode(const struct lsmi_footer *footer, uint64_t offset,
                         uint8_t out[LSMI_FOOTER_LEN]);

@@ -61,15 +61,16 @@ static int unpack_data(const struct lsmi_frame *frame, struct lsmi_block **spare
     _Static_assert((int)LSMI_FRAME_TRAILER >= (int)LSMI_READ_SLACK,
                    "the frame trailer must cover reads past the end of the payload");
     uint8_t small[SCRATCH_SIZE], *scratch = small;
+    int (*const unpack)(struct base_slice, struct lsmi_block **, struct lsmi_block **) =
+        frame->is_version1 ? lsmi_block_unpack_version1 : lsmi_block_unpack;
     if (frame->compressor == BASE_COMPRESS_NONE)
-        return lsmi_block_unpack(frame->payload, spare, out);
+        return unpack(frame->payload, spare, out);
     if (frame->size > sizeof small - LSMI_READ_SLACK)
         scratch = malloc((size_t)frame->size + LSMI_READ_SLACK);
     if (!scratch)
         return BASE_E_NOMEM;
     *problem = lsmi_frame_decompress(frame, scratch);
-    int rc =
-        *problem ? BASE_E_CORRUPT : lsmi_block_unpack(base_slice(scratch, frame->size), spare, out);
+    int rc = *problem ? BASE_E_CORRUPT : unpack(base_slice(scratch, frame->size), spare, out);
     if (scratch != small)
         free(scratch);
     return rc;
@@ -114,6 +115,7 @@ int lsmi_sst_decode_block(struct lsm_sstable *sst, uint32_t level, uint64_t offs
                *problem = lsmi_frame_open(bytes, sst->footer.salt, offset, &frame);
     *out = NULL;
 
+    frame.is_version1 = sst->footer.version == 1;
     int rc = problem ? BASE_E_CORRUPT : lsmi_frame_decode_block(&frame, level, spare, &b, &problem);
     if (rc == BASE_E_NOMEM)
         return base_err_set(err, rc, "sstable %s: %s at offset %llu: out of memory", sst->path,
@@ -208,7 +210,7 @@ static int read_metadata(struct lsm_sstable *sst, struct base_err *err)
                              sst->path);
 
     m.info.file_size = sst->info.file_size;
-    m.info.format_version = LSMI_SST_VERSION;
+    m.info.format_version = f->version;
     m.info.filter_bytes = f->filter_len;
     m.info.index_bytes = f->filter_offset - f->index_offset;
 

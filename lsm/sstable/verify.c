@@ -320,7 +320,11 @@ static bool has_valid_bounds(const struct verify *v)
 
 static int compare_statistics(const struct verify *v, struct base_err *err)
 {
-    const char *name = lsmi_metadata_difference(&v->sst->info, &v->recomputed);
+    struct lsm_sstable_info recomputed = v->recomputed;
+    if (v->sst->footer.version == 1) /* it counts blocks of another layout */
+        recomputed.data_bytes_uncompressed = v->sst->info.data_bytes_uncompressed;
+
+    const char *name = lsmi_metadata_difference(&v->sst->info, &recomputed);
     if (!name && !base_slice_equal(base_buf_view(&v->pkey), v->sst->pkey_max))
         name = "pkey_max";
     if (!name && !has_valid_bounds(v))

@@ -2,7 +2,7 @@
 #include "model/schema/guardrails.h"
 
 #include "model/schema/change.h"
-#include "model/schema/legacy.h"
+#include "model/schema/schema.h"
 
 static bool removes_table_data(const struct model_schema *schema, const struct model_change *change)
 {
@@ -31,7 +31,7 @@ int model_change_check_guardrails(const struct model_schema *schema,
         return base_err_set(err, BASE_E_INVALID,
                             "Guardrail drop_truncate_table_enabled violated: DROP and TRUNCATE "
                             "TABLE functionality is not allowed");
-    return model_legacy_check_change(schema, change, err);
+    return BASE_OK;
 }
 
 bool model_change_can_remove_data(const struct model_change *change)

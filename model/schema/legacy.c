@@ -10,7 +10,7 @@
 /* The numbers that begin a constraint, and the state of one whose first build has not committed. */
 enum { STATE = 1, NUMBER_COUNT = 4, STATE_PENDING = 1 };
 /* The layout of a mark, after its hexadecimal digits have been decoded. */
-enum { HOLDER_AT = 16, EPOCH_AT = 48, MARK_LEN = 56 };
+enum { EPOCH_AT = 48, MARK_LEN = 56 };
 
 /* Removes the first byte of *text and returns it, or returns 0 at the end. */
 static uint8_t take_byte(struct base_slice *text)
@@ -75,49 +75,17 @@ int model_legacy_check_table(const struct model_table *table, struct base_err *e
     else if (!model_sql_has_prefix(model_table_get_sql_definition(table), "/* computed */ "))
         return BASE_OK;
 
-    return base_err_set(
-        err, BASE_E_CONFIG,
-        "table %.*s.%.*s has %s, which only release 0.5.0 enforces; " MODEL_LEGACY_REMEDY,
-        NAME_OF(table), constraint);
-}
-
-int model_legacy_check_schema(const struct model_schema *schema, struct base_err *err)
-{
-    for (size_t i = 0; i < schema->table_count; i++)
-        BASE_TRY(model_legacy_check_table(schema->tables_by_id[i], err));
-    return BASE_OK;
-}
-
-int model_legacy_check_change(const struct model_schema *schema, const struct model_change *change,
-                              struct base_err *err)
-{
-    for (size_t i = 0; i < change->part_count; i++)
-        BASE_TRY(model_legacy_check_change(schema, &change->parts[i], err));
-
-    const struct model_table *table = change->table_new;
-    if (model_legacy_check_table(table, NULL) != BASE_OK)
-        return base_err_set(err, BASE_E_INVALID,
-                            "partitioned table %.*s.%.*s cannot have UNIQUE, a generated column or "
-                            "a general CHECK after release 0.5.0; use an ordinary table",
-                            NAME_OF(table));
-
-    /* The mark that an interrupted migration has left has no effect, and may stay. */
-    uint8_t mark[MARK_LEN], old[MARK_LEN];
-    if (get_mark(table, mark) && base_get_le64(mark + HOLDER_AT) &&
-        !(get_mark(model_schema_table_by_id(schema, table->id), old) &&
-          !memcmp(old, mark, MARK_LEN)))
-        return base_err_set(
-            err, BASE_E_INVALID,
-            "the migrations of release 0.5.0 are no longer supported; upgrade this client");
-    return BASE_OK;
+    return base_err_set(err, BASE_E_INVALID,
+                        "table %.*s.%.*s is read-only, because a partitioned table can no longer "
+                        "have %s; " MODEL_LEGACY_REMEDY,
+                        NAME_OF(table), constraint);
 }
 
 int model_legacy_refuse_write(const struct model_table *table, struct base_err *err)
 {
-    if (model_legacy_check_table(table, err) != BASE_OK)
-        return base_err_wrap(err, BASE_E_INVALID, "cannot write");
+    BASE_TRY(model_legacy_check_table(table, err));
     return base_err_set(err, BASE_E_INVALID,
-                        "table %.*s.%.*s is becoming an ordinary table; if that was "
-                        "interrupted, " MODEL_LEGACY_REMEDY,
+                        "table %.*s.%.*s is read-only, because its conversion was "
+                        "interrupted; " MODEL_LEGACY_REMEDY,
                         NAME_OF(table));
 }

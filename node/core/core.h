@@ -20,9 +20,19 @@ struct repl_meta_op;
 /* Versions (versions.c). */
 
 /* Returns VERSION if the directory contains, or may contain, data that only a later release
- * understands, or if its cluster has not been upgraded to the oldest supported release. Call it
- * before writing to a directory that has an identity. */
+ * understands. Call it before writing to a directory that has an identity. */
 BASE_MUST int nodei_versions_check(struct node *node, struct base_err *err);
+/* Deletes the entries of the metadata log if this release cannot replay them. A node that is behind
+ * or new then receives a snapshot instead. Only the owner calls it. */
+BASE_MUST int nodei_versions_upgrade_log(struct node *node, struct base_err *err);
+
+/* Copies of a member's directory (origin.c). */
+
+/* Records a new run with the vote counters, and whether the directory is a copy. Call it before
+ * replication loads them. */
+BASE_MUST int nodei_origin_open(struct node *node, struct base_err *err);
+/* Records a clean stop. After a failure, a copy counts as that of a running node. */
+BASE_MUST int nodei_origin_close(struct node *node, struct base_err *err);
 
 /* Timestamps (timestamp.c). */
 

@@ -9,7 +9,6 @@
 #include "base/checksum.h"
 #include "base/fs.h"
 #include "base/log.h"
-#include "model/schema/legacy.h"
 #include "model/schema/schema.h"
 #include "node/core/core.h"
 
@@ -68,17 +67,12 @@ int nodei_progress_check_catalog(struct node *node, struct base_err *err)
                             "catalog/data.mdb and store/ belong to different nodes; nothing was "
                             "changed: " NODEI_CATALOG_REMEDY);
 
-    int rc = cat_schema_load(node->catalog, &schema, err);
+    const int rc = cat_schema_load(node->catalog, &schema, err);
     if (rc != BASE_OK)
         return base_err_wrap(err, rc, "read the schema");
     const uint64_t epoch = schema->epoch;
     const bool has_tables = schema->table_count > 0;
-
-    /* An owner would delete the hidden tables with which release 0.5.0 enforces UNIQUE. */
-    if (!node->is_secondary)
-        rc = model_legacy_check_schema(schema, err);
     model_schema_release(schema);
-    BASE_TRY(rc);
 
     if (epoch >= progress.epoch)
         return has_tables ? check_store_exists(node, err) : BASE_OK;

@@ -20,7 +20,7 @@ struct nodei_progress nodei_progress_read(struct node *node);
 
 /* Returns CORRUPT if the catalog is older than the store or belongs to another node, or if it has
  * tables but the store is missing. It needs node->catalog and node->identity, and changes
- * nothing. Returns CONFIG if the process may not own it because of a legacy table. */
+ * nothing. */
 BASE_MUST int nodei_progress_check_catalog(struct node *node, struct base_err *err);
 
 /* Durably raises the recorded numbers to at least the given ones, and logs a failure. Only the

@@ -23,15 +23,6 @@ struct base_versions node_versions(void)
     return versions;
 }
 
-/* Returns whether `ring`, which may be NULL, lists the node among several members that have not all
- * reached the oldest supported version. A sole member can upgrade itself. A node that is not listed
- * yet may have stopped while it replayed old entries; it checks the members before it joins. */
-static bool is_in_old_cluster(const struct node *node, const struct ring_state *ring)
-{
-    return ring && ring->member_count > 1 && ring_member_find(ring, node->identity.host_id) >= 0 &&
-           ring_cluster_version(ring) < node_versions().least;
-}
-
 int nodei_versions_check(struct node *node, struct base_err *err)
 {
     const unsigned own = node_versions().greatest;
@@ -41,14 +32,7 @@ int nodei_versions_check(struct node *node, struct base_err *err)
         return rc;
 
     unsigned version = ring ? ring_cluster_version(ring) : 0; /* supported by all members */
-    const bool is_too_old = is_in_old_cluster(node, ring);
     ring_state_release(ring);
-    if (is_too_old)
-        return base_err_set(err, BASE_E_VERSION,
-                            "this data directory's cluster is too old for this release (message "
-                            "version %u); nothing was changed; " BASE_UPGRADE_REMEDY,
-                            version);
-
     if (node->identity.format_version > version)
         version = node->identity.format_version;
     if (rc == BASE_OK && version <= own) {
@@ -65,4 +49,21 @@ int nodei_versions_check(struct node *node, struct base_err *err)
         "this data directory requires a newer Ringlet release (format version %u; ringlet %s "
         "supports up to %u); nothing was changed; start the newer release again",
         version > own ? version : own + 1, PACKAGE_VERSION, own);
+}
+
+int nodei_versions_upgrade_log(struct node *node, struct base_err *err)
+{
+    BASE_AUTO_BUF(bytes, SIZE_MAX / 2);
+    BASE_TRY(nodei_allow_missing(cat_ring_load(node->catalog, &bytes, err), err));
+    if (ring_state_has_replayable_log(base_buf_view(&bytes)))
+        return BASE_OK;
+
+    struct ring_state *ring;
+    BASE_TRY(ring_state_decode(base_buf_view(&bytes), &ring, err));
+    base_buf_reset(&bytes);
+    const int rc = ring_state_encode(ring, &bytes);
+    ring_state_release(ring);
+    BASE_TRY(base_err_explain(err, rc, "members"));
+
+    return cat_log_clear(node->catalog, base_buf_view(&bytes), err);
 }

@@ -237,7 +237,7 @@ static int check_write_allowed(struct node_session *session, const struct model_
             BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
     if (BASE_UNLIKELY(model_table_is_outbox(table)) && !spec->keeps_timestamps)
         return model_outbox_refuse_change(table, err); /* only a pass or a restore sets that */
-    if (BASE_UNLIKELY(table->needs_upgrade))
+    if (BASE_UNLIKELY(table->needs_upgrade) && !spec->keeps_timestamps)
         return model_legacy_refuse_write(table, err);
 
     const struct model_table *only = spec->mutation_count > 1 ? NULL : table;

@@ -7,9 +7,10 @@
  *  2. The cluster version (ring_cluster_version()) never decreases, so an enabled feature stays
  *     enabled. A program that supports only earlier versions refuses to start. Any member may be
  *     downgraded until the last one has been upgraded.
- *  3. The features up to BASE_VERSION_LEAST have no gate. A node neither joins nor serves a cluster
- *     with a member below that version (see also node/core/versions.c). It may still replay older
- *     entries of the metadata log, so the rules for applying entries keep their version tests.
+ *  3. The features up to BASE_VERSION_LEAST have no gate, because the transport refuses an older
+ *     peer. After a full stop of an older cluster, the ring still records the old version for each
+ *     member until that has started again, and no node joins meanwhile. The rules for applying
+ *     entries of the metadata log therefore keep their version tests.
  *  4. A downgraded member is still recorded with the newer version until it has committed its own.
  *     If an entry raises the cluster version meanwhile, that member must not obtain it, because it
  *     would store a ring that follows the older rules. Such an entry is therefore neither announced
@@ -121,7 +122,6 @@ int repli_check_oldest_member(const struct repl *repl, struct base_err *err)
     char old[128];
     if (!repl_list_members_below_version(repl->ring, repl->config.versions.least, old, sizeof old))
         return BASE_OK;
-    return base_err_set(
-        err, BASE_E_VERSION,
-        "the cluster is too old for this release; " BASE_UPGRADE_REMEDY " (not upgraded: %s)", old);
+    return base_err_set(err, BASE_E_VERSION,
+                        "start these members with this release, or remove them: %s", old);
 }

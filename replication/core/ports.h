@@ -533,6 +533,14 @@ struct repl_initial {
         repairs[2];                  /* the value last PUT under REPL_REPAIRS_KEY, or zeros */
     uint8_t missed[REPL_MISSED_LEN]; /* the value last PUT under REPL_MISSED_KEY, or zeros */
 };
+
+/* What the file system shows of a member's data directory. */
+enum repl_origin { REPL_ORIGINAL, REPL_COPY_OF_STOPPED, REPL_COPY_OF_RUNNING };
+/* Adds a start of the node to `votes`, the value of REPL_VOTES_KEY, which may be empty. The result
+ * must be durable before it is passed to repl_open(). Fails with NOMEM. */
+BASE_MUST int repl_votes_begin_run(struct base_buf *votes, enum repl_origin origin,
+                                   struct base_random *random);
+
 #define REPL_ACCEPTOR_KEY "paxos"
 #define REPL_VOTES_KEY "vote_counters"
 #define REPL_STREAMED_KEY "streamed"

@@ -2,6 +2,9 @@
  * sent them. The first advance of each run skips a random distance, so two histories of one
  * directory use different values. A value above the counter or in a gap thus proves a rollback.
  *
+ * Every start advances the counter too. A copy of a stopped node is therefore current if no peer
+ * remembers a later value, and counts as rolled back until all have said so.
+ *
  * Invariants:
  *  1. Only a durable counter is sent, so a crash never looks like a rollback.
  *  2. A peer's value is overwritten only after it has been checked and the result is durable. */
@@ -20,6 +23,8 @@
 #define START_TIMEOUT_NS UINT64_C(1000000000)
 #define GAP_BITS 40
 #define GAP_COUNT 16
+#define UNCONFIRMED                                                                                \
+    UINT64_MAX /* as `detection`: the copy is current unless a peer says otherwise */
 
 struct peer {
     struct repli_call call;
@@ -76,10 +81,9 @@ static void schedule_step(struct repl *repl)
 /* The counter and its record. */
 
 /* Advances the counter to a random distance beyond both itself and `floor`. */
-static void skip_ahead(struct repl *repl, uint64_t floor)
+static void skip_ahead(struct repli_rollback *r, struct base_random *random, uint64_t floor)
 {
-    struct repli_rollback *r = repl->rollback;
-    const uint64_t distance = 1 + (base_random_u64(repl->ports.random) >> (64 - GAP_BITS));
+    const uint64_t distance = 1 + (base_random_u64(random) >> (64 - GAP_BITS));
 
     memmove(r->gaps + 1, r->gaps, sizeof r->gaps - sizeof *r->gaps);
     r->gaps[0].after = r->counter;
@@ -93,6 +97,46 @@ static bool is_from_other_history(const struct repli_rollback *r, uint64_t value
         if (r->gaps[i].after < value && value < r->gaps[i].before)
             return true;
     return value > r->counter;
+}
+
+/* Reads the part of the record that precedes the peers. Returns false if it is incomplete. */
+static bool get_own_part(struct base_reader *in, struct repli_rollback *r)
+{
+    bool ok = base_get_u64le(in, &r->counter) && base_get_u64le(in, &r->detection);
+    for (size_t i = 0; ok && i < GAP_COUNT; i++)
+        ok = base_get_u64le(in, &r->gaps[i].after) && base_get_u64le(in, &r->gaps[i].before);
+    return ok;
+}
+
+static void add_own_part(struct base_buf *record, const struct repli_rollback *r)
+{
+    base_buf_add_le64(record, r->counter);
+    base_buf_add_le64(record, r->detection);
+    for (size_t i = 0; i < GAP_COUNT; i++) {
+        base_buf_add_le64(record, r->gaps[i].after);
+        base_buf_add_le64(record, r->gaps[i].before);
+    }
+}
+
+int repl_votes_begin_run(struct base_buf *votes, enum repl_origin origin,
+                         struct base_random *random)
+{
+    struct repli_rollback r = {0};
+    struct base_reader in = base_reader(base_buf_view(votes));
+    const size_t len = get_own_part(&in, &r) ? votes->len : 0;
+    const bool has_peers = len && base_reader_left(&in);
+
+    /* Nothing tells how many writes a running node has accepted after it was copied. */
+    skip_ahead(&r, random, 0);
+    if (origin == REPL_COPY_OF_RUNNING && has_peers)
+        r.detection = r.counter;
+    else if (origin != REPL_ORIGINAL && !r.detection)
+        r.detection = UNCONFIRMED;
+
+    votes->len = 0;
+    add_own_part(votes, &r);
+    votes->len = len ? len : votes->len;
+    return base_buf_end(votes);
 }
 
 static void on_saved(struct repl_meta_op *op)
@@ -122,12 +166,7 @@ static void save(struct repl *repl)
         return;
 
     base_buf_reset(&r->record);
-    base_buf_add_le64(&r->record, r->counter);
-    base_buf_add_le64(&r->record, r->detection);
-    for (size_t i = 0; i < GAP_COUNT; i++) {
-        base_buf_add_le64(&r->record, r->gaps[i].after);
-        base_buf_add_le64(&r->record, r->gaps[i].before);
-    }
+    add_own_part(&r->record, r);
     for (const struct peer *peer = r->peers; peer; peer = peer->next) {
         if (ring_member_find(repl->ring, peer->host_id) < 0)
             continue;
@@ -164,7 +203,7 @@ static void step(struct repl *repl, struct repli_timer *timer)
     }
 
     if (r->has_voted && !r->has_skipped)
-        skip_ahead(repl, 0);
+        skip_ahead(r, repl->ports.random, 0);
     r->counter += r->has_voted;
     r->is_dirty |= r->has_voted;
     r->has_voted = false;
@@ -179,12 +218,38 @@ static void record_detection(struct repl *repl, uint64_t remembered)
 {
     const struct base_degraded_info *state = &base_degraded_states[BASE_DEGRADED_ROLLED_BACK];
     struct repli_rollback *r = repl->rollback;
-    if (!r->detection)
+    if (!r->detection || r->detection == UNCONFIRMED)
         base_logf(repl->ports.log, BASE_LOG_ERROR, "%s. %s", state->cause, state->remedy);
 
-    skip_ahead(repl, remembered);
+    skip_ahead(r, repl->ports.random, remembered);
     r->detection = r->counter;
     save(repl);
+}
+
+/* Returns whether the member is another node that has yet to say what it remembers. */
+static bool is_unchecked(const struct repl *repl, int member)
+{
+    const struct base_uuid host_id = repl->ring->members[member].host_id;
+    const struct peer *peer = repl->rollback->peers;
+    while (peer && !base_uuid_equal(peer->host_id, host_id))
+        peer = peer->next;
+    return !repli_is_self(repl, host_id) && !(peer && peer->is_checked);
+}
+
+/* Returns a member that has yet to confirm that this node's copy is current, or NULL. */
+static const struct ring_member *find_unasked_witness(const struct repl *repl)
+{
+    for (int i = 0; i < (int)repl->ring->member_count; i++)
+        if (!repl->ring->members[i].gone && !repl->ring->members[i].excluded &&
+            is_unchecked(repl, i))
+            return &repl->ring->members[i];
+    return NULL;
+}
+
+static void confirm_copy(struct repl *repl)
+{
+    if (is_active(repl) && repl->rollback->detection == UNCONFIRMED && !find_unasked_witness(repl))
+        repli_rollback_clear(repl, UNCONFIRMED);
 }
 
 static void on_reply(struct repl *repl, struct repli_call *call, int rc,
@@ -200,6 +265,7 @@ static void on_reply(struct repl *repl, struct repli_call *call, int rc,
         peer->is_checked = true;
         if (is_from_other_history(r, peer->remembered))
             record_detection(repl, peer->remembered);
+        confirm_copy(repl);
     }
 
     if (!peer->is_checked || peer->remembered != r->counter)
@@ -271,16 +337,6 @@ bool repli_rollback_is_checking(const struct repl *repl)
 bool repli_rollback_is_suspected(const struct repl *repl)
 {
     return repl->rollback->detection || repl->rollback->awaited_count;
-}
-
-/* Returns whether the member is another node that has yet to say what it remembers. */
-static bool is_unchecked(const struct repl *repl, int member)
-{
-    const struct base_uuid host_id = repl->ring->members[member].host_id;
-    const struct peer *peer = repl->rollback->peers;
-    while (peer && !base_uuid_equal(peer->host_id, host_id))
-        peer = peer->next;
-    return !repli_is_self(repl, host_id) && !(peer && peer->is_checked);
 }
 
 /* Returns whether this node and its unchecked or lost co-replicas are a majority of `set`, or of
@@ -370,9 +426,7 @@ static int rollback_open(struct repl *repl, struct base_err *err)
     base_buf_init(&r->record, SIZE_MAX);
 
     struct base_reader in = base_reader(repl->initial->votes);
-    bool ok = base_get_u64le(&in, &r->counter) && base_get_u64le(&in, &r->detection);
-    for (size_t i = 0; ok && i < GAP_COUNT; i++)
-        ok = base_get_u64le(&in, &r->gaps[i].after) && base_get_u64le(&in, &r->gaps[i].before);
+    bool ok = get_own_part(&in, r);
     r->saved_counter = r->counter;
 
     for (struct base_uuid host_id; ok && base_get_uuid(&in, &host_id);) {
@@ -386,12 +440,14 @@ static int rollback_open(struct repl *repl, struct base_err *err)
 
 static void rollback_start(struct repl *repl)
 {
+    confirm_copy(repl);
     call_peers(repl, true);
 }
 
-/* The new epoch may have added a member or enabled the feature. */
+/* The new epoch may have added or removed a member. */
 static void rollback_on_epoch(struct repl *repl)
 {
+    confirm_copy(repl);
     call_peers(repl, false);
 }
 
@@ -406,7 +462,14 @@ static void rollback_on_alive(struct repl *repl, struct base_uuid host_id)
 
 static void rollback_report(const struct repl *repl, struct base_degraded *report)
 {
-    if (repl->rollback->detection)
+    const struct ring_member *witness =
+        repl->rollback->detection == UNCONFIRMED ? find_unasked_witness(repl) : NULL;
+    if (witness)
+        base_degraded_add(report, BASE_DEGRADED_ROLLED_BACK,
+                          "the node runs on a copy of its data directory, which counts as old "
+                          "until %.*s has confirmed it",
+                          BASE_SLICE_ARG(witness->address));
+    else if (repl->rollback->detection)
         base_degraded_add(report, BASE_DEGRADED_ROLLED_BACK, "%s",
                           base_degraded_states[BASE_DEGRADED_ROLLED_BACK].cause);
 }

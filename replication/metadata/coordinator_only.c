@@ -239,8 +239,6 @@ static void update_readiness(struct repl *repl)
 
     int rc = repli_check_cluster_version(repl, &err);
     if (rc == BASE_OK)
-        rc = repli_check_oldest_member(repl, &err);
-    if (rc == BASE_OK)
         rc = repl->config.dc.len ? check_configured_dc(repl, &err)
                                  : adopt_contact_location(repl, &err);
     if (rc != BASE_OK) {

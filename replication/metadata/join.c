@@ -22,7 +22,6 @@
 #include "base/clock.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
-#include "model/schema/legacy.h"
 #include "replication/core/addresses.h"
 #include "replication/gossip/gossip.h"
 #include "replication/metadata/join_private.h"
@@ -551,8 +550,7 @@ static void step_as_non_member(struct repl *repl)
             repl,
             "the cluster cancelled this node's join %u times because the members consider it down",
             j->joins);
-    } else if (repli_check_oldest_member(repl, &err) != BASE_OK ||
-               model_legacy_check_schema(repl->schema, &err) != BASE_OK) {
+    } else if (repli_check_oldest_member(repl, &err) != BASE_OK) {
         /* The refusal is not final, because this node may lack the entries of the upgrade. */
         repli_join_set_phase(repl, REPLI_JOIN_PROPOSING, "waiting to join: %s", err.text);
         poll_member_epoch(repl);

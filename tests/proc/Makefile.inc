@@ -5,6 +5,7 @@ script_tests += \
 	tests/proc/backup_role_test \
 	tests/proc/bulk_test \
 	tests/proc/database_test \
+	tests/proc/releases_test \
 	tests/proc/upgrade_test \
 	tests/proc/cql_spellings_test \
 	tests/proc/awkward_names_test \
@@ -187,7 +188,6 @@ EXTRA_DIST += \
 	tests/proc/power_disk.py \
 	tests/proc/security \
 	tests/proc/slow_network.py \
-	tests/proc/snapshot-0.3.0 \
 	tests/proc/transaction_model.py \
 	tests/proc/walk_through.py
 check_PROGRAMS += tests/proc/database_store_client

@@ -481,8 +481,8 @@ static int alter_columns(struct vtabi_alter *a)
 
     /* The new text would silently lack a constraint of release 0.5.0. */
     if (old.removed_constraint || (a->table->removed_constraint && !a->table->follows_stored))
-        return base_err_set(a->err, BASE_E_INVALID,
-                            "cannot alter table %s: first " MODEL_LEGACY_REMEDY, a->table->name);
+        return base_err_set(a->err, BASE_E_INVALID, "cannot alter table %s: " MODEL_LEGACY_REMEDY,
+                            a->table->name);
 
     definition = old;
     BASE_TRY(sql_definition_complete(&a->arena, a->schema, a->found, &definition, a->err));
@@ -539,7 +539,7 @@ static int check_alterable(const struct vtabi_alter *a)
     else if (a->statement.kind == SQL_RENAME_TABLE)
         return BASE_OK; /* xRename decides */
     else if (a->found->needs_upgrade)
-        reason = "first " MODEL_LEGACY_REMEDY;
+        reason = "it is read-only; " MODEL_LEGACY_REMEDY;
     else if (a->found->view)
         reason = "it is a materialized view";
     else if (!vtabi_site_can(a->table->site, VTABI_EDIT_DEFINITIONS))

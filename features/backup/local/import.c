@@ -11,7 +11,6 @@
 #include "lsm/lsm.h"
 #include "model/row/merge.h"
 #include "model/schema/database.h"
-#include "model/schema/legacy.h"
 #include "node/client.h"
 #include "node/session/sync.h"
 
@@ -256,9 +255,6 @@ int backup_import_snapshots(struct node_session *session, struct backup_import *
                             "cannot import the pages of ordinary tables, because snapshots are not "
                             "of one instant and cannot be merged; use `ringlet backup create` and "
                             "`ringlet restore`, or VACUUM INTO");
-
-    if (import->table->needs_upgrade)
-        return model_legacy_refuse_write(import->table, err);
 
     struct saved_table *saved = calloc(dir_count, sizeof *saved);
     if (!saved)

@@ -67,7 +67,7 @@ void backup_add_lost_protection(const struct model_table *from, const struct mod
                       "NULL constraints, and are not checked beforehand\n",
                       BASE_SLICE_ARG(named->keyspace), BASE_SLICE_ARG(named->name));
 
-    if (model_legacy_check_table(from, NULL) != BASE_OK)
+    if (model_legacy_check_table(from, NULL) != BASE_OK && !to->needs_upgrade)
         base_buf_addf(out, "%.*s.%.*s: the rows lose UNIQUE, generated columns or general CHECKs\n",
                       BASE_SLICE_ARG(named->keyspace), BASE_SLICE_ARG(named->name));
 

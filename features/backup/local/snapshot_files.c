@@ -15,12 +15,12 @@
 #define SCHEMA_CQL "schema.cql"
 #define FILE_SIZE_MAX ((size_t)64 << 20)
 #define DIGEST_FORMAT "-%016llx"
-enum { SCHEMA_FORMAT = 2, CHECKSUM_SIZE = 8, DIGEST_DIGITS = 16 };
+enum { FORMAT_WITHOUT_FILES = 1, SCHEMA_FORMAT = 2, CHECKSUM_SIZE = 8, DIGEST_DIGITS = 16 };
 
 /* Names and whole files. */
 
 /* Returns true if `rest` is `extension`, with or without a digest before it. The names of release
- * 0.3.0 have none, and its snapshots can still be listed and cleared. */
+ * 0.3.0 have none. */
 static bool has_extension(const char *rest, const char *extension)
 {
     if (rest[0] == '-' && strspn(rest + 1, "0123456789abcdef") == DIGEST_DIGITS)
@@ -193,13 +193,14 @@ static int decode_schema(struct base_slice bytes, struct backupi_snapshot_schema
     if (base_get_le64(bytes.data + bytes.len) != base_checksum(bytes.data, bytes.len) ||
         !base_get_u8(&in, &format))
         return BASE_E_CORRUPT;
-    if (format != SCHEMA_FORMAT)
+    if (format != SCHEMA_FORMAT && format != FORMAT_WITHOUT_FILES)
         return BASE_E_VERSION;
 
     if (!base_get_uuid(&in, &id))
         return BASE_E_CORRUPT;
     BASE_TRY(decode_owned_ranges(&in, out));
-    if (!base_get_bytes(&in, &out->files) || !is_json_array(out->files))
+    if (format != FORMAT_WITHOUT_FILES &&
+        (!base_get_bytes(&in, &out->files) || !is_json_array(out->files)))
         return BASE_E_CORRUPT;
 
     BASE_TRY(model_schema_decode(base_slice(in.next, base_reader_left(&in)), &out->schema, NULL));
@@ -240,16 +241,16 @@ int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
 
     BASE_TRY(read_file(fs, backupi_join_path(path, dir, search.name), &out->bytes, err));
     const int rc = decode_schema(base_buf_view(&out->bytes), out);
-    if (rc == BASE_E_VERSION && out->bytes.data[0] < SCHEMA_FORMAT)
-        return base_err_set(err, rc,
-                            "%s is a snapshot of release 0.3.0; import it with release 0.5.0, and "
-                            "take a new snapshot",
-                            dir);
     if (rc != BASE_OK)
-        base_err_set(err, rc, "cannot decode %s: %s", path,
-                     rc == BASE_E_VERSION ? "a newer release has written it"
-                                          : base_err_describe(rc));
-    return rc;
+        return base_err_set(err, rc, "cannot decode %s: %s", path,
+                            rc == BASE_E_VERSION ? "a newer release has written it"
+                                                 : base_err_describe(rc));
+    if (out->files.len)
+        return BASE_OK;
+
+    BASE_TRY(backupi_snapshot_read_manifest(fs, dir, &out->manifest, err));
+    out->files = out->manifest.files;
+    return BASE_OK;
 }
 
 void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema)
@@ -257,6 +258,7 @@ void backupi_snapshot_schema_fini(struct backupi_snapshot_schema *schema)
     model_schema_release(schema->schema);
     free(schema->bounds);
     base_buf_fini(&schema->bytes);
+    base_buf_fini(&schema->manifest.text);
 }
 
 /* manifest.json. */

@@ -46,12 +46,13 @@ struct backupi_snapshot_schema {
     const struct model_table *table; /* part of `schema` */
     int64_t *bounds; /* the ascending token ranges (after, upto] that the node owned, as pairs */
     size_t range_count;
-    struct base_slice files; /* the JSON array of the SSTables' names; points into `bytes` */
+    struct base_slice files; /* the JSON array of the SSTables' names; points into the following */
     struct base_buf bytes;
+    struct backupi_snapshot_manifest manifest; /* read only if the schema file lacks that array */
 };
 /* Reads the schema file. The caller calls backupi_snapshot_schema_fini(), also after a failure.
  * Returns NOTFOUND if the file is missing, CORRUPT if it is malformed, and VERSION if it is too
- * old or too new. Returns INVALID if there are several. */
+ * new. Returns INVALID if there are several. */
 BASE_MUST int backupi_snapshot_read_schema(struct base_fs *fs, const char *dir,
                                            struct backupi_snapshot_schema *out,
                                            struct base_err *err);

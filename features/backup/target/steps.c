@@ -8,7 +8,6 @@
 #include "features/backup/target/target_private.h"
 #include "model/row/merge.h"
 #include "model/schema/database.h"
-#include "model/schema/legacy.h"
 #include "model/schema/schema.h"
 #include "node/core/parts.h"
 #include "node/os/testing.h"
@@ -393,10 +392,6 @@ static int run_restore(struct restore *r, struct base_err *err)
     BASE_TRY(backupi_read_registry(r->arena, &r->selection, err));
     for (size_t i = 0; i < r->selection.table_count; i++) {
         const struct backup_target_table *t = &r->selection.tables[i];
-        if (model_legacy_check_table(t->from, err) != BASE_OK)
-            return base_err_wrap(
-                err, BASE_E_CONFIG,
-                "name only other tables, or first restore the backup with release 0.5.0");
         backup_warn_if_incomplete(t->from, r->target->warn, r->target->ctx);
         if (!r->target->is_cluster &&
             base_slice_equal(t->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))

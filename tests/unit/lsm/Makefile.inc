@@ -31,6 +31,7 @@ c_tests += \
 	tests/unit/lsm/sstable/sst_block_test \
 	tests/unit/lsm/sstable/sst_columnar_test \
 	tests/unit/lsm/sstable/sst_test \
+	tests/unit/lsm/sstable/version1_test \
 	tests/unit/lsm/sstable/sst_threads_test \
 	tests/unit/lsm/store_faults_test \
 	tests/unit/lsm/store_test \

@@ -729,14 +729,14 @@ TEST(damaged_cursors_are_refused)
     }
 }
 
-TEST(cursor_of_release_0_3_is_refused_with_the_remedy)
+TEST(cursor_of_version_1_needs_all_logs)
 {
     struct cdci_cursor decoded;
-    ck_fails(cdci_cursor_decode(
-                 BASE_SLICE_LIT("AQG-26hYoOK5gtPU1voYAAICAAAAAAAAAJGk-r3q31EpAAAAAAAAAACv0IGx"),
-                 table_id, &decoded, &err),
-             BASE_E_INVALID, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "with release 0.5.0"));
+    ck_ok(cdci_cursor_decode(
+              BASE_SLICE_LIT("AQG-26hYoOK5gtPU1voYAAICAAAAAAAAAJGk-r3q31EpAAAAAAAAAACv0IGx"),
+              table_id, &decoded, &err),
+          err);
+    ck_assert(decoded.quorum == 1 && decoded.log_count == 1 && decoded.has_delivered);
     cdci_cursor_fini(&decoded);
 }
 

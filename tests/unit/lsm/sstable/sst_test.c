@@ -493,7 +493,6 @@ TEST(other_versions_are_not_reported_as_corrupt)
         uint32_t version;
         const char *needs, *text;
     } cases[] = {
-        {1, "", "format version 1 predates Ringlet's first release"},
         {LSMI_SST_VERSION + 1, "", "upgrade this node"},
         {LSMI_SST_VERSION, "folded-keys", "requires folded-keys; upgrade this node"},
         {LSMI_SST_VERSION, "columnar column", "requires column; upgrade this node"},

@@ -1,5 +1,5 @@
 /* Tests the marks that earlier releases leave on a table (docs/formats/catalog.md). Without these
- * tests, a write could be lost behind a conversion or a migration, or an old mark could block a
+ * tests, a write could be lost behind a conversion, or an old mark could block a
  * table permanently. tests/proc/upgrade_test has the cases for legacy tables. */
 #include "model/schema/legacy.h"
 
@@ -42,31 +42,10 @@ TEST(only_a_frozen_table_needs_the_upgrade)
     const struct model_table *stored = model_schema_table_by_id(schema, table->id);
     ck_assert(stored->needs_upgrade);
     ck_fails(model_legacy_refuse_write(stored, &err), BASE_E_INVALID, err);
-    ck_assert_ptr_nonnull(strstr(err.text, "`ringlet upgrade` of release 0.6.0"));
+    ck_assert_ptr_nonnull(strstr(err.text, "copy its rows to an ordinary table"));
 
     table->id.bytes[0] ^= 1; /* a copy */
     ck_assert(!model_table_is_frozen(table));
     model_schema_release(schema);
-    base_arena_fini(&arena);
-}
-
-TEST(a_migration_cannot_begin_but_its_old_mark_may_stay)
-{
-    base_arena_init(&arena);
-    struct model_table *table = make_table(&arena, "lab", "t", "p k int");
-    const struct model_change change = {.table_new = table};
-    struct model_schema *unmarked = make_schema_of(&arena, table);
-    set_mark(table, ONE ZERO ONE ONE ZERO);
-    struct model_schema *marked = make_schema_of(&arena, table);
-    ck_fails(model_legacy_check_change(unmarked, &change, &err), BASE_E_INVALID, err);
-    ck_ok(model_legacy_check_change(marked, &change, &err), err);
-
-    set_mark(table, ONE ZERO LAST ONE ZERO); /* a renewed lease */
-    ck_fails(model_legacy_check_change(marked, &change, &err), BASE_E_INVALID, err);
-    set_mark(table, FROZEN);
-    ck_ok(model_legacy_check_change(marked, &change, &err), err);
-
-    model_schema_release(unmarked);
-    model_schema_release(marked);
     base_arena_fini(&arena);
 }
