@@ -9,6 +9,8 @@ libbase_la_SOURCES = \
 	base/base64.h \
 	base/bytes.c \
 	base/bytes.h \
+	base/c_locale.c \
+	base/c_locale.h \
 	base/checksum.c \
 	base/checksum.h \
 	base/clock.h \
