@@ -63,6 +63,7 @@ librepository_la_SOURCES = \
 	features/backup/s3/client.c \
 	features/backup/s3/errors.c \
 	features/backup/s3/objects.c \
+	features/backup/s3/profile.c \
 	features/backup/s3/request.c \
 	features/backup/s3/s3_private.h \
 	features/backup/s3/upload.c \

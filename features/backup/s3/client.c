@@ -1,6 +1,5 @@
-/* Opens and closes an S3 client, whose settings are its URL and the AWS environment variables. */
-#include <errno.h>
-#include <limits.h>
+/* Opens and closes an S3 client, whose settings are its URL, the AWS environment variables and
+ * the AWS profile. */
 #include <stdio.h>
 #include <strings.h>
 
@@ -17,25 +16,11 @@ enum {
     BUCKET_LEN_MAX = 255,
     PREFIX_LEN_MAX = 512, /* leaves half of S3's limit to the caller's keys */
     REGION_LEN_MAX = 63,
-    VARIABLE_LEN_MAX = 16384,
 };
 
 static bool consists_of(const char *text, const char *characters)
 {
     return text[strspn(text, characters)] == 0;
-}
-
-/* Returns the value of an environment variable, or NULL if it is unset or empty. */
-static const char *get_variable(const char *name)
-{
-    const char *value = getenv(name);
-    return value && *value ? value : NULL;
-}
-
-/* Returns `name` if that variable is set, and otherwise `fallback`. */
-static const char *choose_variable(const char *name, const char *fallback)
-{
-    return get_variable(name) ? name : fallback;
 }
 
 static size_t trim_slashes(const char *text)
@@ -92,9 +77,9 @@ static const char *const credential_names[] = {"AWS_ACCESS_KEY_ID", "AWS_SECRET_
                                                "AWS_SESSION_TOKEN"};
 
 /* Sets the credential with this name in any case. It ignores other names, and a NULL value. */
-static int set_credential(struct backupi_s3_credentials *c, const char *name, const char *value,
-                          struct base_err *err)
+static int set_credential(void *ctx, const char *name, const char *value, struct base_err *err)
 {
+    struct backupi_s3_credentials *c = ctx;
     char *const fields[] = {c->access_key, c->secret_key, c->session_token};
     const size_t sizes[] = {sizeof c->access_key, sizeof c->secret_key, sizeof c->session_token};
 
@@ -110,42 +95,12 @@ static int set_credential(struct backupi_s3_credentials *c, const char *name, co
     return BASE_OK;
 }
 
-/* The file has a line "[PROFILE]" before the lines "NAME = VALUE" of each profile. */
-static int read_credentials_file(struct backupi_s3_credentials *out, struct base_err *err)
-{
-    const char *path = get_variable("AWS_SHARED_CREDENTIALS_FILE"), *home = get_variable("HOME"),
-               *profile = get_variable("AWS_PROFILE");
-    char default_path[PATH_MAX], line[2 * VARIABLE_LEN_MAX], name[256], *rest;
-    char buffer[BUFSIZ];
-    BASE_AUTO_WIPE(line);
-    BASE_AUTO_WIPE(buffer);
-    snprintf(default_path, sizeof default_path, "%s/.aws/credentials", home ? home : "");
-    FILE *file = fopen(path ? path : default_path, "re");
-    if (!file)
-        return path ? base_err_set(err, BASE_E_CONFIG,
-                                   "cannot read AWS_SHARED_CREDENTIALS_FILE %s: %s", path,
-                                   strerror(errno))
-                    : BASE_OK;
-
-    int rc = BASE_OK;
-    setvbuf(file, buffer, _IOFBF, sizeof buffer);
-    for (bool is_chosen = false; rc == BASE_OK && fgets(line, sizeof line, file);) {
-        char *equals = strchr(line, '=');
-        if (sscanf(line, " [%255[^]]", name) == 1)
-            is_chosen = strcmp(name, profile ? profile : "default") == 0;
-        else if (is_chosen && equals && sscanf(line, " %255[^= \t]", name) == 1)
-            rc = set_credential(out, name, strtok_r(equals + 1, " \t\r\n", &rest), err);
-    }
-    fclose(file);
-    return rc;
-}
-
 int backupi_s3_read_credentials(struct backupi_s3_credentials *out, struct base_err *err)
 {
-    const bool uses_file = !get_variable("AWS_ACCESS_KEY_ID");
+    const bool uses_file = !backupi_s3_get_variable("AWS_ACCESS_KEY_ID");
     memset(out, 0, sizeof *out);
     if (uses_file)
-        BASE_TRY(read_credentials_file(out, err));
+        BASE_TRY(backupi_s3_read_profile(set_credential, out, err));
     for (size_t i = 0; !uses_file && i < BASE_COUNT(credential_names); i++)
         BASE_TRY(set_credential(out, credential_names[i], getenv(credential_names[i]), err));
 
@@ -158,14 +113,85 @@ int backupi_s3_read_credentials(struct backupi_s3_credentials *out, struct base_
     return BASE_OK;
 }
 
-static int read_region(struct backup_s3 *s3, struct base_err *err)
+/* Settings. */
+
+enum setting {
+    REGION,
+    ENDPOINT,
+    S3_ENDPOINT,
+    IGNORES_ENDPOINT,
+    STYLE,
+    CA,
+    ATTEMPTS,
+    SERVICES,
+    SETTINGS
+};
+
+/* The name of each setting in a profile, and the variables that override it. */
+static const struct {
+    const char *name, *variables[2];
+} sources[SETTINGS] = {
+    [REGION] = {"region", {"AWS_REGION", "AWS_DEFAULT_REGION"}},
+    [ENDPOINT] = {"endpoint_url", {NULL}},
+    [S3_ENDPOINT] = {"s3.endpoint_url", {"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"}},
+    [IGNORES_ENDPOINT] = {"ignore_configured_endpoint_urls",
+                          {"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"}},
+    [STYLE] = {"s3.addressing_style", {"AWS_S3_ADDRESSING_STYLE"}},
+    [CA] = {"ca_bundle", {"AWS_CA_BUNDLE"}},
+    [ATTEMPTS] = {"max_attempts", {"AWS_MAX_ATTEMPTS"}},
+    [SERVICES] = {"services", {NULL}},
+};
+
+struct setting_value {
+    const char *source; /* the name of the variable or setting, for messages */
+    char *text;         /* NULL if it is not set */
+};
+
+static int set_value(struct setting_value *value, const char *source, const char *text,
+                     struct base_err *err)
 {
-    const char *name = choose_variable("AWS_REGION", "AWS_DEFAULT_REGION");
-    const char *region = get_variable(name) ? get_variable(name) : "us-east-1";
+    free(value->text);
+    *value = (struct setting_value){source, strdup(text)};
+    return value->text ? BASE_OK : base_err_no_memory(err, source);
+}
+
+static int set_from_profile(void *ctx, const char *name, const char *text, struct base_err *err)
+{
+    struct setting_value *values = ctx;
+    for (size_t i = 0; i < SETTINGS; i++)
+        if (strcasecmp(name, sources[i].name) == 0 && !(i == SERVICES && values[i].text))
+            return set_value(&values[i], sources[i].name, text, err);
+    return BASE_OK;
+}
+
+static int read_values(struct setting_value *values, struct base_err *err)
+{
+    BASE_TRY(backupi_s3_read_profile(set_from_profile, values, err));
+    if (values[SERVICES].text)
+        BASE_TRY(backupi_s3_read_services(values[SERVICES].text, set_from_profile, values, err));
+
+    for (size_t i = 0; i < SETTINGS; i++)
+        for (size_t v = BASE_COUNT(sources[i].variables); v-- > 0;) {
+            const char *text = backupi_s3_get_variable(sources[i].variables[v]);
+            if (text)
+                BASE_TRY(set_value(&values[i], sources[i].variables[v], text, err));
+        }
+    return BASE_OK;
+}
+
+static bool has_value(const struct setting_value *value, const char *text)
+{
+    return value->text && strcasecmp(value->text, text) == 0;
+}
+
+static int read_region(struct backup_s3 *s3, const struct setting_value *value,
+                       struct base_err *err)
+{
+    const char *region = value->text ? value->text : "us-east-1";
     if (!consists_of(region, ANY_NAME) || strlen(region) > REGION_LEN_MAX)
         return base_err_set(err, BASE_E_CONFIG, "%s is invalid: expected a name such as eu-west-1",
-                            name);
-    return (s3->region = strdup(region)) ? BASE_OK : base_err_no_memory(err, name);
+                            value->source);
+    return (s3->region = strdup(region)) ? BASE_OK : base_err_no_memory(err, NULL);
 }
 
 static bool is_valid_endpoint(const char *url)
@@ -174,58 +200,70 @@ static bool is_valid_endpoint(const char *url)
                               : strncmp(url, "http://", 7) == 0 ? 7
                                                                 : 0;
     return scheme_len && url[scheme_len] && url[scheme_len] != '/' &&
-           consists_of(url, ANY_NAME ".:/[]~") && strlen(url) <= VARIABLE_LEN_MAX;
+           consists_of(url, ANY_NAME ".:/[]~") && strlen(url) < BACKUPI_S3_SETTING_SIZE;
 }
 
-/* The bucket is part of the host name only at AWS, and only if AWS's certificate covers it. */
-static int read_endpoint(struct backup_s3 *s3, struct base_err *err)
+/* By default, the bucket is part of the host name only at AWS, and only if AWS's certificate covers
+ * it. */
+static int read_endpoint(struct backup_s3 *s3, const struct setting_value *values,
+                         struct base_err *err)
 {
-    const char *name = choose_variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
-    const char *endpoint = get_variable(name);
-    const char *domain = strncmp(s3->region, "cn-", 3) == 0 ? "amazonaws.com.cn" : "amazonaws.com";
-    char *url;
-    int len;
+    const struct setting_value *given = &values[values[S3_ENDPOINT].text ? S3_ENDPOINT : ENDPOINT];
+    const struct setting_value *style = &values[STYLE];
+    const char *endpoint = has_value(&values[IGNORES_ENDPOINT], "true") ? NULL : given->text;
     if (endpoint && !is_valid_endpoint(endpoint))
         return base_err_set(err, BASE_E_CONFIG,
                             "%s is invalid: expected https://HOST[:PORT] or http://HOST[:PORT]",
-                            name);
+                            given->source);
 
-    if (endpoint)
-        len = asprintf(&url, "%.*s/%s", (int)trim_slashes(endpoint), endpoint, s3->bucket);
-    else if (consists_of(s3->bucket, LOWER_CASE_NAME))
-        len = asprintf(&url, "https://%s.s3.%s.%s", s3->bucket, s3->region, domain);
-    else
-        len = asprintf(&url, "https://s3.%s.%s/%s", s3->region, domain, s3->bucket);
-    if (len < 0)
-        return base_err_no_memory(err, name);
+    bool is_virtual = has_value(style, "virtual");
+    if (!style->text || has_value(style, "auto"))
+        is_virtual = !endpoint && consists_of(s3->bucket, LOWER_CASE_NAME);
+    else if (!is_virtual && !has_value(style, "path"))
+        return base_err_set(err, BASE_E_CONFIG, "%s is invalid: expected auto, path or virtual",
+                            style->source);
+
+    char amazon[128];
+    snprintf(amazon, sizeof amazon, "https://s3.%s.amazonaws.com%s", s3->region,
+             strncmp(s3->region, "cn-", 3) == 0 ? ".cn" : "");
+    endpoint = endpoint ? endpoint : amazon;
+
+    const char *host = strchr(endpoint, '/') + 2;
+    char *url;
+    if (asprintf(&url, "%.*s%s%s%.*s%s%s", (int)(host - endpoint), endpoint,
+                 is_virtual ? s3->bucket : "", is_virtual ? "." : "", (int)trim_slashes(host), host,
+                 is_virtual ? "" : "/", is_virtual ? "" : s3->bucket) < 0)
+        return base_err_no_memory(err, NULL);
     s3->bucket_url = url;
     return BASE_OK;
 }
 
-static int read_attempts(struct backup_s3 *s3, struct base_err *err)
+static int read_attempts(struct backup_s3 *s3, const struct setting_value *value,
+                         struct base_err *err)
 {
-    const char *text = get_variable("AWS_MAX_ATTEMPTS");
-    const unsigned long count = text ? strtoul(text, NULL, 10) : ATTEMPTS_DEFAULT;
-    if ((text && !consists_of(text, "0123456789")) || count < 1 || count > ATTEMPTS_MAX)
-        return base_err_set(err, BASE_E_CONFIG,
-                            "AWS_MAX_ATTEMPTS is invalid: expected a number from 1 to %d",
-                            ATTEMPTS_MAX);
+    uint64_t count = ATTEMPTS_DEFAULT;
+    if (value->text &&
+        (!base_parse_u64(base_slice_str(value->text), ATTEMPTS_MAX, &count) || !count))
+        return base_err_set(err, BASE_E_CONFIG, "%s is invalid: expected a number from 1 to %d",
+                            value->source, ATTEMPTS_MAX);
     s3->attempts_max = (unsigned)count;
     return BASE_OK;
 }
 
-static int read_settings(struct backup_s3 *s3, const char *url, struct base_err *err)
+static int read_settings(struct backup_s3 *s3, const char *url, struct setting_value *values,
+                         struct base_err *err)
 {
-    const char *ca_file = get_variable("AWS_CA_BUNDLE");
     struct backupi_s3_credentials credentials; /* only checked, because each request reads them */
     BASE_AUTO_WIPE(credentials);
     BASE_TRY(parse_url(s3, url, err));
     BASE_TRY(backupi_s3_read_credentials(&credentials, err));
-    BASE_TRY(read_region(s3, err));
-    BASE_TRY(read_endpoint(s3, err));
-    if (ca_file && !(s3->tls.ca = s3->ca_file = strdup(ca_file)))
-        return base_err_no_memory(err, "AWS_CA_BUNDLE");
-    return read_attempts(s3, err);
+    BASE_TRY(read_values(values, err));
+    BASE_TRY(read_region(s3, &values[REGION], err));
+    BASE_TRY(read_endpoint(s3, values, err));
+
+    s3->tls.ca = s3->ca_file = values[CA].text;
+    values[CA].text = NULL;
+    return read_attempts(s3, &values[ATTEMPTS], err);
 }
 
 static void close_store(struct backup_objects *store)
@@ -260,7 +298,11 @@ int backup_objects_open_s3(const char *url, int (*check_cancelled)(struct base_e
     pthread_mutex_init(&s3->mutex, NULL);
     s3->check_cancelled = check_cancelled;
 
-    const int rc = read_settings(s3, url, err);
+    struct setting_value values[SETTINGS] = {0};
+    const int rc = read_settings(s3, url, values, err);
+    for (size_t i = 0; i < SETTINGS; i++)
+        free(values[i].text);
+
     if (rc == BASE_OK)
         *out = &s3->base;
     else

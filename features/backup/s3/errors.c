@@ -30,10 +30,12 @@ static const struct cause {
     {"AuthorizationHeaderMalformed", .rc = BASE_E_CONFIG, .remedy = CHECK_ENDPOINT},
     {"InvalidObjectState", .rc = BASE_E_UNAVAILABLE, .remedy = "restore it from the archive"},
     {"QuotaExceeded", .rc = BASE_E_NOSPACE, .remedy = "free space in the bucket"},
-    {"SlowDown", .rc = BASE_E_OVERLOADED, .is_temporary = true},
     {"InternalError", .rc = BASE_E_IO, .is_temporary = true},
     {"ServiceUnavailable", .rc = BASE_E_UNAVAILABLE, .is_temporary = true},
     {"RequestTimeout", .rc = BASE_E_TIMEOUT, .is_temporary = true},
+    {"RequestTimeoutException", .rc = BASE_E_TIMEOUT, .is_temporary = true},
+    {"IncompleteBody", .rc = BASE_E_IO, .is_temporary = true},
+    {"ConditionalRequestConflict", .rc = BASE_E_IO, .is_temporary = true},
     {"OperationAborted", .rc = BASE_E_IO, .is_temporary = true},
     {"BadDigest", .rc = BASE_E_IO, .is_temporary = true},
     {"XAmzContentSHA256Mismatch", .rc = BASE_E_IO, .is_temporary = true},
@@ -49,12 +51,24 @@ static const struct cause {
     {.status = 507, .rc = BASE_E_NOSPACE, .remedy = "free space on the server"},
 };
 
+/* The codes that AWS's clients treat as throttling, whatever their status, between spaces. */
+static const char throttling_codes[] =
+    " BandwidthLimitExceeded EC2ThrottledException LimitExceededException PriorRequestNotComplete"
+    " ProvisionedThroughputExceededException RequestLimitExceeded RequestThrottled"
+    " RequestThrottledException SlowDown ThrottledException Throttling ThrottlingException"
+    " TooManyRequestsException TransactionInProgressException ";
+
 static struct cause find_cause(const char *code, long status)
 {
+    char word[BACKUPI_S3_CODE_SIZE + 2];
+    snprintf(word, sizeof word, " %s ", code);
+    if (strstr(throttling_codes, word))
+        return (struct cause){.rc = BASE_E_OVERLOADED, .is_temporary = true};
+
     for (size_t i = 0; i < BASE_COUNT(causes); i++)
         if (causes[i].code ? strcmp(causes[i].code, code) == 0 : causes[i].status == status)
             return causes[i];
-    return (struct cause){.rc = BASE_E_IO, .is_temporary = status >= 500};
+    return (struct cause){.rc = BASE_E_IO, .is_temporary = status >= 500 || status / 100 == 2};
 }
 
 /* Empties text from the server that is unsafe to print. */

@@ -359,6 +359,15 @@ static int run_attempt(struct exchange *x, bool *is_temporary)
         *is_temporary = has_outdated_credentials(x);
     if (rc == BASE_OK && x->delivered_bytes && !x->is_delivering)
         rc = base_err_set(x->err, BASE_E_IO, "the server did not send the rest of the object");
+    /* A response can end early although its status is 200. The entries of a listing are passed on
+     * while it is parsed, so its syntax is checked first. */
+    if (rc == BASE_OK && x->request->document) {
+        const struct backupi_s3_document outline = {.root = x->request->document->root};
+        rc = backupi_s3_parse_xml(base_buf_view(&x->response_body), &outline, x->err);
+        *is_temporary = rc == BASE_E_CORRUPT;
+        if (*is_temporary)
+            rc = base_err_set(x->err, BASE_E_IO, "%s", base_err_text(x->err));
+    }
     if (rc == BASE_OK && response) {
         backupi_s3_copy_header(x->easy, "ETag", response->etag, sizeof response->etag);
         backupi_s3_copy_header(x->easy, MARK_HEADER, response->mark, sizeof response->mark);

@@ -24,6 +24,7 @@ enum {
     BACKUPI_S3_TOKEN_SIZE = 4096, /* an upload ID or a continuation token */
     BACKUPI_S3_ETAG_SIZE = 256,
     BACKUPI_S3_CODE_SIZE = 64,
+    BACKUPI_S3_SETTING_SIZE = 16385,
     BACKUPI_S3_PARAMETERS_MAX = 4,
     BACKUPI_S3_IDLE_HANDLES_MAX = 16,
 };
@@ -47,14 +48,29 @@ struct backup_s3 {
 
 #define BACKUPI_S3(store) BASE_CONTAINER(store, struct backup_s3, base)
 
+/* The environment and AWS's shared files (profile.c). */
+
+/* Returns the value of an environment variable, or NULL if it is empty. `name` may be NULL. */
+const char *backupi_s3_get_variable(const char *name);
+/* Receives a setting. The name of a nested one has a dot, as in "s3.addressing_style". */
+typedef int backupi_s3_setting_fn(void *ctx, const char *name, const char *value,
+                                  struct base_err *err);
+/* Calls `visit` for the settings of AWS_PROFILE in the configuration file, and then for those in
+ * the credentials file. Returns CONFIG if a file or profile that a variable names is missing. */
+BASE_MUST int backupi_s3_read_profile(backupi_s3_setting_fn *visit, void *ctx,
+                                      struct base_err *err);
+/* Does the same for the section [services NAME] of the configuration file. */
+BASE_MUST int backupi_s3_read_services(const char *name, backupi_s3_setting_fn *visit, void *ctx,
+                                       struct base_err *err);
+
 /* Credentials (client.c). */
 
 /* The strings are padded with zeros, and `session_token` may be empty. */
 struct backupi_s3_credentials {
     char access_key[1024], secret_key[1024], session_token[16385];
 };
-/* Reads the credentials from the environment or, if that has no key, from AWS's shared credentials
- * file. Returns CONFIG if they are missing or invalid. */
+/* Reads the credentials from the environment or, if that has no key, from the
+ * profile. Returns CONFIG if they are missing or invalid. */
 BASE_MUST int backupi_s3_read_credentials(struct backupi_s3_credentials *out, struct base_err *err);
 
 /* The members of struct backup_objects_ops (upload.c, objects.c). */
@@ -150,8 +166,8 @@ struct backupi_s3_document {
     void *ctx;
 };
 
-/* Extracts the fields of `document`. Returns the error of on_record, or IO if the text is
- * malformed, has another root or has a value that does not fit. */
+/* Extracts the fields of `document`. Returns the error of on_record, CORRUPT if the text is
+ * malformed, or IO if it has another root or has a value that does not fit. */
 BASE_MUST int backupi_s3_parse_xml(struct base_slice text,
                                    const struct backupi_s3_document *document,
                                    struct base_err *err);

@@ -122,7 +122,7 @@ int backupi_s3_parse_xml(struct base_slice text, const struct backupi_s3_documen
     while (text.len && text.data[0] <= ' ')
         text = base_slice(text.data + 1, text.len - 1);
     if (!text.len)
-        return base_err_set(err, BASE_E_IO, "invalid response: it is empty");
+        return base_err_set(err, BASE_E_CORRUPT, "invalid response: it is empty");
 
     if (!(p.parser = XML_ParserCreate(NULL)))
         return base_err_no_memory(err, "parse the response");
@@ -133,7 +133,7 @@ int backupi_s3_parse_xml(struct base_slice text, const struct backupi_s3_documen
 
     if (XML_Parse(p.parser, (const char *)text.data, (int)text.len, XML_TRUE) != XML_STATUS_OK &&
         p.rc == BASE_OK)
-        p.rc = base_err_set(err, BASE_E_IO, "invalid response: %s",
+        p.rc = base_err_set(err, BASE_E_CORRUPT, "invalid response: %s",
                             XML_ErrorString(XML_GetErrorCode(p.parser)));
     XML_ParserFree(p.parser);
     return p.rc;
