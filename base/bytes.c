@@ -1,9 +1,9 @@
 /* Growable buffers, shared bytes, varints, UUIDs and spelling suggestions. */
 #include "base/arena.h"
 #include "base/assert.h"
+#include "base/c_locale.h"
 #include "base/hex.h"
 
-#include <ctype.h>
 #include <nettle/memops.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -149,6 +149,7 @@ int base_buf_put_bytes(struct base_buf *buf, struct base_slice s)
 
 int base_buf_vprintf(struct base_buf *buf, const char *fmt, va_list ap)
 {
+    BASE_USE_C_LOCALE();
     va_list copy;
     va_copy(copy, ap);
     int need = vsnprintf(NULL, 0, fmt, copy);
@@ -340,14 +341,14 @@ static size_t distance(struct base_slice a, struct base_slice b)
     for (size_t i = 1; i <= a.len; i++) {
         row[0] = i;
         for (size_t j = 1; j <= b.len; j++) {
-            const int x = tolower(a.data[i - 1]), y = tolower(b.data[j - 1]);
+            const int x = base_to_lower(a.data[i - 1]), y = base_to_lower(b.data[j - 1]);
             size_t best = last[j - 1] + (x != y);
             if (last[j] + 1 < best)
                 best = last[j] + 1;
             if (row[j - 1] + 1 < best)
                 best = row[j - 1] + 1;
-            if (i > 1 && j > 1 && x == tolower(b.data[j - 2]) && y == tolower(a.data[i - 2]) &&
-                before[j - 2] + 1 < best)
+            if (i > 1 && j > 1 && x == base_to_lower(b.data[j - 2]) &&
+                y == base_to_lower(a.data[i - 2]) && before[j - 2] + 1 < best)
                 best = before[j - 2] + 1;
             row[j] = best;
         }

@@ -238,6 +238,14 @@ static inline bool base_is_letter(uint8_t c)
 {
     return (c | 0x20) >= 'a' && (c | 0x20) <= 'z';
 }
+static inline bool base_is_alphanumeric(uint8_t c)
+{
+    return base_is_letter(c) || base_is_digit(c);
+}
+static inline bool base_is_upper(uint8_t c)
+{
+    return c >= 'A' && c <= 'Z';
+}
 static inline uint8_t base_to_lower(uint8_t c)
 {
     return c >= 'A' && c <= 'Z' ? c | 0x20 : c;

@@ -2,17 +2,13 @@
 #include <float.h>
 #include <math.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/c_locale.h"
 #include "base/digits.h"
-
-/* glibc returns a static object for the C locale, so this does not allocate. */
-locale_t basei_c_locale(void)
-{
-    return newlocale(LC_ALL_MASK, "C", (locale_t)0);
-}
 
 /* Formats `v` with "%.*g" and the fewest digits, from `digits` on, that parse back to the same
  * float or double. Appends ".0" if the result has neither a point nor an exponent. */
@@ -20,14 +16,14 @@ static size_t print_shortest(double v, bool is_float, int digits, char *text)
 {
     if (!isfinite(v))
         return (size_t)snprintf(text, 32, "%s%s", v < 0 ? "-" : "", isnan(v) ? "NaN" : "Infinity");
-    locale_t c = basei_c_locale(), before = uselocale(c);
+    BASE_USE_C_LOCALE();
     int len = 0;
     for (; digits <= (is_float ? FLT_DECIMAL_DIG : DBL_DECIMAL_DIG); digits++) {
         len = snprintf(text, 32, "%.*g", digits, v);
-        if ((is_float ? (double)strtof_l(text, NULL, c) : strtod_l(text, NULL, c)) == v)
+        if ((is_float ? (double)strtof_l(text, NULL, base_c_locale()) : base_strtod(text, NULL)) ==
+            v)
             break;
     }
-    uselocale(before);
     BASE_ASSERT(len > 0 && len < 30);
     if (!strpbrk(text, ".e"))
         len += snprintf(text + len, 3, ".0");

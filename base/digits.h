@@ -2,7 +2,6 @@
 #ifndef BASE_DIGITS_H
 #define BASE_DIGITS_H
 
-#include <locale.h>
 #include <stddef.h>
 
 /* Writes the shortest text that parses back to the same double (or float), regardless of locale,
@@ -10,7 +9,5 @@
  * Infinity or -Infinity. `text` must hold 32 bytes. */
 size_t basei_double_print(double v, char *text);
 size_t basei_float_print(float v, char *text);
-/* Returns the "C" locale, which the caller need not free. */
-locale_t basei_c_locale(void);
 
 #endif

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/c_locale.h"
+
 void base_assert_fail(const char *expr, const char *file, int line)
 {
     fprintf(stderr, "ringlet: assertion failed: %s (%s:%d); please report this\n", expr, file,
@@ -61,8 +63,7 @@ int base_err_set(struct base_err *err, int code, const char *fmt, ...)
         char text[sizeof err->text]; /* an argument may point into err->text */
         va_list ap;
         va_start(ap, fmt);
-        if (vsnprintf(text, sizeof text, fmt, ap) < 0)
-            text[0] = 0;
+        base_vformat(text, sizeof text, fmt, ap);
         va_end(ap);
         mask_password_hashes(text);
         err->code = code;
@@ -79,12 +80,10 @@ int base_err_wrap(struct base_err *err, int code, const char *fmt, ...)
         char text[sizeof err->text];
         va_list ap;
         va_start(ap, fmt);
-        if (vsnprintf(text, sizeof text, fmt, ap) < 0)
-            text[0] = 0;
+        base_vformat(text, sizeof text, fmt, ap);
         va_end(ap);
-        size_t at = strlen(text), left = sizeof text - at;
-        snprintf(text + at, left, ": %.*s", left > 3 ? (int)(left - 3) : 0,
-                 base_err_message(err, code));
+        const size_t at = strlen(text);
+        base_format(text + at, sizeof text - at, ": %s", base_err_message(err, code));
         mask_password_hashes(text);
         err->code = code;
         memcpy(err->text, text, strlen(text) + 1);
@@ -152,9 +151,8 @@ int base_err_from_errno(int errnum)
 int base_err_errno(struct base_err *err, const char *operation, const char *path)
 {
     int errnum = errno;
-    char text[128];
     return base_err_set(err, base_err_from_errno(errnum), "%s %s: %s", operation, path,
-                        strerror_r(errnum, text, sizeof text));
+                        base_strerror(errnum));
 }
 
 int base_err_no_memory(struct base_err *err, const char *what)

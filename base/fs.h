@@ -64,7 +64,7 @@ struct base_fs_ops {
     int (*remove)(struct base_fs *fs, const char *path, struct base_err *err);
     /* Renames `from`, replacing `to` if it exists. */
     int (*rename)(struct base_fs *fs, const char *from, const char *to, struct base_err *err);
-    /* Creates a hard link. */
+    /* Creates a hard link, or a synced copy where that is impossible. `from` must never change. */
     int (*link)(struct base_fs *fs, const char *from, const char *to, struct base_err *err);
     /* Creates a directory with mode 0700. Succeeds if it already exists. */
     int (*mkdir)(struct base_fs *fs, const char *path, struct base_err *err);

@@ -9,6 +9,8 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
+
 enum { OFF = -1, INHERITED = -2 };
 
 static const char *const logger_names[] = {"ROOT",
@@ -161,7 +163,7 @@ void base_log_write(struct base_log *log, enum base_logger logger_id, enum base_
         len = (size_t)snprintf(text, sizeof text, "%s: ", name);
     }
     va_start(ap, fmt);
-    vsnprintf(text + len, sizeof text - len, fmt, ap);
+    base_vformat(text + len, sizeof text - len, fmt, ap);
     va_end(ap);
     log->write(log, level, text);
 }

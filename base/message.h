@@ -16,7 +16,7 @@ struct base_versions {
     uint8_t least, greatest;
 };
 #define BASE_VERSION_LEAST 8
-#define BASE_VERSION_GREATEST 10
+#define BASE_VERSION_GREATEST 11
 /* The latest version that changed a file format. Later ones changed only messages. A member's
  * directory records this version, so that it can be downgraded during a rolling upgrade. */
 #define BASE_VERSION_OF_FORMATS 7

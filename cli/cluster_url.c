@@ -23,8 +23,9 @@ static char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1], password[CLI_PASSWORD_SIZE];
 static struct base_buf translated = {.len_max = 2 * NODE_LOCATION_URL_SIZE};
 
 /* Asks the node of `o`, in the URL's protocol, for its other port. It is 0 if the node does not
- * report one. */
-static int ask_other_port(const struct cli_options *o, uint16_t *port, struct base_err *err)
+ * report one. *wants_login tells whether it has refused the role or its absence. */
+static int ask_other_port(const struct cli_options *o, uint16_t *port, bool *wants_login,
+                          struct base_err *err)
 {
     BASE_AUTO_ARENA(arena);
     int rc;
@@ -36,12 +37,15 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
             .user = o->username,
             .password = o->password,
             .ssl = o->ssl,
+            .has_fallback = location.endpoint_count > 1,
             .connect_timeout_ms = PROBE_TIMEOUT_MS,
             .request_timeout_ms = PROBE_TIMEOUT_MS,
             .tls = {.certificate = o->cert, .key = o->key, .ca = o->cacert}};
         struct driver_connection c;
         struct driver_reply reply;
-        BASE_TRY(driver_open(&c, &config, err));
+        rc = driver_open(&c, &config, err);
+        *wants_login = rc == BASE_E_UNAUTHORIZED && c.denial == DRIVER_DENIAL_LOGIN;
+        BASE_TRY(rc);
         rc = driver_simple_query(&c, &arena, "SELECT listen_port FROM system.local", &reply, err);
         if (rc == BASE_OK && reply.result.rows.len == 8) /* a length and a big-endian int */
             *port = base_get_be16(reply.result.rows.data + 6);
@@ -50,7 +54,7 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
         struct base_buf url, json = {0};
         struct cli_options probe = *o;
         probe.ssl = location.tls; /* --ssl may concern only the other port */
-        base_buf_init_in_arena(&url, &arena, 256);
+        base_buf_init_in_arena(&url, &arena, 2 * (size_t)NET_ADDRESS_SIZE);
         rc = cli_put_url(&probe, &url) || base_buf_printf(&url, "/api/v1/info%c", 0)
                  ? base_err_no_memory(err, NULL)
                  : cli_send_request(
@@ -63,23 +67,33 @@ static int ask_other_port(const struct cli_options *o, uint16_t *port, struct ba
     return rc;
 }
 
-/* Sets o->host and o->port to the first node of the URL that responds. */
+/* Sets o->host and o->port to the first node of the URL that admits the client. If none does, it
+ * prefers one that wants a login, because the shell may have credentials of its own. */
 static int choose_node(struct cli_options *o, bool needs_other_port, struct base_err *err)
 {
+    const struct node_endpoint *fallback = NULL;
     int rc = BASE_OK;
     for (size_t i = 0; i < location.endpoint_count; i++) {
         uint16_t other_port = 0;
+        bool wants_login = false;
         o->host = location.endpoints[i].host;
         o->port = location.endpoints[i].port;
-        if (!needs_other_port && i + 1 == location.endpoint_count)
+        if (!needs_other_port && !fallback && i + 1 == location.endpoint_count)
             return BASE_OK;
 
-        /* The shell may have credentials of its own. */
-        rc = ask_other_port(o, &other_port, err);
-        if (!needs_other_port && (rc == BASE_OK || rc == BASE_E_UNAUTHORIZED))
+        rc = ask_other_port(o, &other_port, &wants_login, err);
+        if (!needs_other_port && rc == BASE_OK)
             return BASE_OK;
         if ((o->port = other_port) != 0)
             return BASE_OK;
+        if (wants_login && !fallback)
+            fallback = &location.endpoints[i];
+    }
+
+    if (!needs_other_port && fallback) {
+        o->host = fallback->host;
+        o->port = fallback->port;
+        return BASE_OK;
     }
     return base_err_set(err, BASE_E_INVALID, "%s: %s; this command also takes the %s URL",
                         location.url, rc ? base_err_text(err) : "no node reports its other port",

@@ -16,6 +16,10 @@ libnet_la_SOURCES = \
 	net/http_client.c \
 	net/http_connections.c \
 	net/http_server.c \
+	net/local_user.c \
+	net/local_user.h \
+	net/lookup.c \
+	net/lookup.h \
 	net/loop.c \
 	net/net.h \
 	net/net_private.h \

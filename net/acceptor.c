@@ -10,6 +10,7 @@
 #include <errno.h>
 #include <sys/resource.h>
 
+#include "base/c_locale.h"
 #include "net/fork.h"
 #include "net/net_private.h"
 
@@ -42,16 +43,17 @@ int neti_listen(const char *host, uint16_t *port, int backlog, const char *port_
 
     int fd = net_socket(address.any.sa_family, SOCK_STREAM | SOCK_NONBLOCK), on = 1;
     if (fd < 0)
-        return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", host, *port, strerror(errno));
+        return base_err_set(err, BASE_E_IO, "listen on %s:%u: %s", host, *port,
+                            base_strerror(errno));
     setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
 
     if (bind(fd, &address.any, len) != 0 || listen(fd, backlog) != 0 ||
         getsockname(fd, &address.any, &len) != 0) {
         bool taken = errno == EADDRINUSE, hint = taken && port_hint;
         int rc = errno == EADDRNOTAVAIL ? BASE_E_CONFIG : BASE_E_IO;
-        rc =
-            base_err_set(err, taken ? BASE_E_BUSY : rc, "listen on %s:%u: %s%s%s%s", host, *port,
-                         strerror(errno), hint ? " (" : "", hint ? port_hint : "", hint ? ")" : "");
+        rc = base_err_set(err, taken ? BASE_E_BUSY : rc, "listen on %s:%u: %s%s%s%s", host, *port,
+                          base_strerror(errno), hint ? " (" : "", hint ? port_hint : "",
+                          hint ? ")" : "");
         close(fd);
         return rc;
     }

@@ -2,9 +2,11 @@
 #include "net/net.h"
 
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
-int net_address_parse(const char *text, char host[64], uint16_t *port, struct base_err *err)
+int net_address_parse(const char *text, char host[NET_HOST_SIZE], uint16_t *port,
+                      struct base_err *err)
 {
     const char *host_end, *colon;
     const char *start = text;
@@ -26,7 +28,7 @@ int net_address_parse(const char *text, char host[64], uint16_t *port, struct ba
     }
 
     size_t len = (size_t)(host_end - start);
-    if (len == 0 || len >= 64)
+    if (len == 0 || len >= NET_HOST_SIZE)
         goto bad;
 
     if (colon) {
@@ -88,4 +90,10 @@ bool net_address_equal(const char *a, const char *b)
 {
     struct in6_addr x, y;
     return parse_as_ipv6(a, &x) && parse_as_ipv6(b, &y) && memcmp(&x, &y, sizeof x) == 0;
+}
+
+void net_socket_keep_alive(int fd)
+{
+    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){1}, sizeof(int));
+    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &(int){NET_KEEPALIVE_S}, sizeof(int));
 }

@@ -6,7 +6,7 @@
 #include "base/arena.h"
 #include "net/net.h"
 
-enum { NET_API_ARGUMENTS_LEN_MAX = 4095, NET_API_ORIGIN_SIZE = 96 }; /* bytes */
+enum { NET_API_ARGUMENTS_LEN_MAX = 4095, NET_API_ORIGIN_SIZE = NET_ADDRESS_SIZE + 10 }; /* bytes */
 
 /* A request to run a nodetool command. */
 struct net_api_command {

@@ -289,7 +289,7 @@ static void on_accepted(struct neti_acceptor *acceptor, int fd, const union neti
     }
 
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
+    net_socket_keep_alive(fd);
 
     stream->server = server;
     stream->watch.fd = fd;

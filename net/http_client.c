@@ -3,6 +3,7 @@
  *
  * Proxies and redirects are disabled, and only http and https are allowed. CURLOPT_NOSIGNAL is set
  * because the library may be embedded in a host process. */
+#include "base/c_locale.h"
 #include "base/redact/redact.h"
 #include "net/fork.h"
 #include "net/net.h"
@@ -47,6 +48,7 @@ static void on_socket_ready(struct net_watch *watch, int events)
     struct net_http_client *client = w->client;
     int running, mask = (events & NET_READABLE ? CURL_CSELECT_IN : 0) |
                         (events & NET_WRITABLE ? CURL_CSELECT_OUT : 0);
+    BASE_USE_C_LOCALE();                                                /* for libcurl's messages */
     curl_multi_socket_action(client->multi, watch->fd, mask, &running); /* may free w */
     complete_finished_transfers(client);
 }
@@ -121,6 +123,7 @@ static void on_timer(struct net_timer *timer)
 {
     struct net_http_client *client = BASE_CONTAINER(timer, struct net_http_client, timer);
     int running;
+    BASE_USE_C_LOCALE();
     curl_multi_socket_action(client->multi, CURL_SOCKET_TIMEOUT, 0, &running);
     complete_finished_transfers(client);
 }
@@ -152,7 +155,10 @@ static size_t on_body(char *data, size_t one, size_t len, void *ctx)
 static curl_socket_t open_socket(void *ctx, curlsocktype purpose, struct curl_sockaddr *address)
 {
     (void)ctx, (void)purpose;
-    return net_socket(address->family, address->socktype);
+    const int fd = net_socket(address->family, address->socktype);
+    if (fd >= 0)
+        net_socket_keep_alive(fd);
+    return fd;
 }
 
 CURL *neti_transfer_new_handle(void)
@@ -277,6 +283,12 @@ void neti_transfer_set_defaults(CURL *easy)
     curl_easy_setopt(easy, CURLOPT_PROXY, "");
     curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 0L);
     curl_easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+
+    /* A transfer that ends during a name lookup would otherwise wait for libcurl's resolver thread.
+     * That thread frees its own memory, and the library is never unloaded. */
+    curl_easy_setopt(easy, CURLOPT_QUICK_EXIT, 1L);
+    /* A proxy may forget an idle connection in spite of TCP's probes. */
+    curl_easy_setopt(easy, CURLOPT_MAXAGE_CONN, (long)NET_KEEPALIVE_S);
 }
 
 /* HTTP calls. */
@@ -374,7 +386,6 @@ static int set_options(struct net_http_exchange *x)
 
     neti_transfer_set_defaults(easy);
     curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, (long)call->timeout_ms);
-    curl_easy_setopt(easy, CURLOPT_TCP_KEEPALIVE, 1L); /* a long wait notices a dead machine */
     curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, x->message);
     curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, on_body);
     curl_easy_setopt(easy, CURLOPT_WRITEDATA, x);

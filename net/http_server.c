@@ -23,6 +23,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/json.h"
 #include "net/duplex.h"
 
@@ -43,10 +44,10 @@ struct net_http_server {
     /* runs the daemon before the loop sleeps, after a connection was resumed */
     struct net_hook hook;
     struct net_http_server_config config;
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port;
     struct net_tls *tls; /* NULL without TLS */
-    char extra_host[256];
+    char extra_host[NET_HOST_SIZE];
     size_t bodies_bytes, responses_bytes; /* memory held by all requests */
     struct neti_connections connections;
     LIST_HEAD(, net_http_request) duplex_requests; /* the POSTs of duplex exchanges */
@@ -208,8 +209,8 @@ bool net_http_has_trusted_certificate(const struct net_http_request *request)
  * name. */
 static bool is_own_address(const struct net_http_server *server, const char *host)
 {
-    if (server->extra_host[0] &&
-        (net_address_equal(host, server->extra_host) || strcasecmp(host, server->extra_host) == 0))
+    if (server->extra_host[0] && (net_address_equal(host, server->extra_host) ||
+                                  base_strcasecmp(host, server->extra_host) == 0))
         return true;
     if (net_address_is_wildcard(server->host))
         return net_address_is_numeric(host) || net_address_is_loopback(host);
@@ -224,7 +225,7 @@ static bool is_allowed_host(const struct net_http_request *request, const char *
 {
     const struct net_http_server *server = request->server;
     const struct neti_tls_connection *link = get_tls_connection(request->connection);
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port = server->port;
     if (!value || net_address_parse(value, host, &port, NULL) != BASE_OK || port != server->port)
         return false;
@@ -241,7 +242,7 @@ static bool is_allowed_origin(const struct net_http_request *request, const char
     if (!origin)
         return true; /* not a browser, or a plain navigation */
     return is_allowed_host(request, host) && strncmp(origin, scheme, strlen(scheme)) == 0 &&
-           strcasecmp(origin + strlen(scheme), host) == 0;
+           base_strcasecmp(origin + strlen(scheme), host) == 0;
 }
 
 /* Returns the reason for rejecting the request (invariants 2 and 3), or NULL if it is
@@ -504,7 +505,8 @@ static bool opens_duplex(const struct net_http_request *request)
         return false;
     const char *coding = MHD_lookup_connection_value(request->connection, MHD_HEADER_KIND,
                                                      MHD_HTTP_HEADER_TRANSFER_ENCODING);
-    return strcmp(request->method, "POST") == 0 && coding && strcasecmp(coding, "chunked") == 0;
+    return strcmp(request->method, "POST") == 0 && coding &&
+           base_strcasecmp(coding, "chunked") == 0;
 }
 
 static void on_duplex_request(void *ctx, struct base_slice body, struct base_mono_ns arrived)
@@ -727,7 +729,7 @@ size_t net_http_get_unsent_bytes(const struct net_http_request *request)
 
 struct base_slice net_http_method(const struct net_http_request *request)
 {
-    return base_slice_str(request->method);
+    return base_slice_str(strcmp(request->method, "HEAD") == 0 ? "GET" : request->method);
 }
 
 struct base_slice net_http_path(const struct net_http_request *request)

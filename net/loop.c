@@ -20,6 +20,7 @@
  *    events. A thread that has not waited recently can therefore take the loop and give it back
  *    without waking the runner. It mutes the events meanwhile, and sets the runner's alarm. */
 #include "base/assert_locked.h"
+#include "base/c_locale.h"
 #include "net/net_private.h"
 
 #include <errno.h>
@@ -104,7 +105,7 @@ int net_loop_new(struct net_loop **out, struct base_err *err)
     struct epoll_event event = {.events = EPOLLIN};
     if (loop->epoll_fd < 0 || loop->wake_fd < 0 ||
         epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, loop->wake_fd, &event) != 0) {
-        int rc = base_err_set(err, BASE_E_IO, "event loop: %s", strerror(errno));
+        int rc = base_err_set(err, BASE_E_IO, "event loop: %s", base_strerror(errno));
         if (loop->epoll_fd >= 0)
             close(loop->epoll_fd);
         if (loop->wake_fd >= 0)
@@ -267,7 +268,7 @@ int net_loop_watch(struct net_loop *loop, struct net_watch *watch, int events, s
         return BASE_OK;
     if (errno == ENOENT && epoll_ctl(loop->epoll_fd, EPOLL_CTL_ADD, watch->fd, &event) == 0)
         return BASE_OK;
-    return base_err_set(err, BASE_E_IO, "watch descriptor %d: %s", watch->fd, strerror(errno));
+    return base_err_set(err, BASE_E_IO, "watch descriptor %d: %s", watch->fd, base_strerror(errno));
 }
 
 void net_loop_unwatch(struct net_loop *loop, struct net_watch *watch)
@@ -410,7 +411,7 @@ static int iterate(struct net_loop *loop, uint64_t until_ns, struct base_err *er
     int n = wait_for_events(loop->epoll_fd, loop->events, EVENTS_PER_ITERATION,
                             get_due_ns(loop, until_ns));
     if (n < 0 && errno != EINTR)
-        return base_err_set(err, BASE_E_IO, "event loop: %s", strerror(errno));
+        return base_err_set(err, BASE_E_IO, "event loop: %s", base_strerror(errno));
     loop->now_ns = mono_now();
     loop->event_count = n < 0 ? 0 : n;
     for (loop->event_at = 0; loop->event_at < loop->event_count;) {

@@ -187,6 +187,7 @@ uint16_t net_http_server_port(const struct net_http_server *server);
  * produce no large response. */
 bool net_http_server_is_congested(const struct net_http_server *server);
 
+/* Returns GET for HEAD, whose response libmicrohttpd sends without its body. */
 struct base_slice net_http_method(const struct net_http_request *request);
 /* Returns the path without the query string. */
 struct base_slice net_http_path(const struct net_http_request *request);
@@ -332,9 +333,17 @@ void net_token_unregister_path(const char *host, uint16_t port);
 
 /* Addresses. */
 
+/* A host name has up to 253 characters and may end with a dot. The sizes include the NUL. */
+enum { NET_HOST_SIZE = 255, NET_ADDRESS_SIZE = NET_HOST_SIZE + 6 /* HOST:PORT */ };
+
+/* Makes a TCP socket send a probe after NET_KEEPALIVE_S without traffic, so that firewalls remember
+ * the connection, and a long wait notices a dead machine. */
+enum { NET_KEEPALIVE_S = 30 };
+void net_socket_keep_alive(int fd);
+
 /* Parses "127.0.0.1:7000", "[::1]:7000" or "127.0.0.1" into a host without brackets and a port.
  * Leaves *port unchanged if the text has none. Returns INVALID if the text is malformed. */
-BASE_MUST int net_address_parse(const char *text, char host[64], uint16_t *port,
+BASE_MUST int net_address_parse(const char *text, char host[NET_HOST_SIZE], uint16_t *port,
                                 struct base_err *err);
 bool net_address_is_loopback(const char *host);
 bool net_address_is_wildcard(const char *host); /* 0.0.0.0, :: */

@@ -110,6 +110,8 @@ void neti_connection_set_kind(struct neti_connections *tracker, struct neti_conn
 
 /* Returns the GnuTLS priority string for the accepted versions. */
 const char *neti_tls_priorities(const struct net_tls_config *config);
+/* Like gnutls_strerror(), but never translated. */
+const char *neti_tls_describe_error(int code);
 /* Loads a listener's TLS files. Returns CONFIG if a file is missing, is not PEM, or does not match
  * the others. */
 BASE_MUST int neti_tls_open(const struct net_tls_config *config, struct net_tls **out,

@@ -17,6 +17,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
+
 enum { CHAIN_LEN_MAX = 8, FILE_COUNT = 3, KEY_ID_LEN_MAX = 64, FILE_SIZE_MAX = 16 << 20 };
 
 /* A reference-counted snapshot of the TLS files. */
@@ -68,7 +70,7 @@ int net_open_credential_file(const char *path, FILE **out, struct base_err *err)
     if (*out)
         return BASE_OK;
     const int rc = base_err_set(err, BASE_E_CONFIG, "read %s: %s", path,
-                                is_special ? "not a regular file" : strerror(errno));
+                                is_special ? "not a regular file" : base_strerror(errno));
     if (fd >= 0)
         close(fd);
     return rc;
@@ -91,7 +93,7 @@ static int read_whole_file(const char *path, gnutls_datum_t *out, struct base_er
     else if (!(out->data = gnutls_malloc((size_t)st.st_size + 1)))
         rc = base_err_no_memory(err, "TLS");
     else if ((len = read(fileno(file), out->data, (size_t)st.st_size)) < 0)
-        rc = base_err_set(err, BASE_E_CONFIG, "read %s: %s", path, strerror(errno));
+        rc = base_err_set(err, BASE_E_CONFIG, "read %s: %s", path, base_strerror(errno));
     fclose(file);
 
     if (rc != BASE_OK) {
@@ -194,7 +196,7 @@ static int compute_validity(struct certificates *c, const char *chain_path, cons
         gnutls_x509_crt_deinit(chain[--len]);
     return code == 0 ? BASE_OK
                      : base_err_set(err, BASE_E_CONFIG, "read the validity period of %s: %s",
-                                    chain_path, gnutls_strerror(code));
+                                    chain_path, neti_tls_describe_error(code));
 }
 
 static int read_chain(struct certificates *c, const char *path, struct base_err *err)
@@ -206,7 +208,7 @@ static int read_chain(struct certificates *c, const char *path, struct base_err 
     gnutls_free(pem.data);
     if (code != 0)
         return base_err_set(err, BASE_E_CONFIG, "%s: no PEM certificates found: %s", path,
-                            gnutls_strerror(code));
+                            neti_tls_describe_error(code));
     c->chain_len = count;
     return BASE_OK;
 }
@@ -227,7 +229,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
     gnutls_free(pem.data);
     if (code != 0)
         return base_err_set(err, BASE_E_CONFIG, "%s: no PEM private key found: %s", path,
-                            gnutls_strerror(code));
+                            neti_tls_describe_error(code));
 
     /* The key matches the certificate if their public keys have the same id. */
     gnutls_pubkey_t public_key;
@@ -241,7 +243,7 @@ static int read_key(struct certificates *c, const char *path, const char *chain_
             gnutls_pubkey_get_key_id(c->chain[0].pubkey, GNUTLS_KEYID_USE_SHA256, ids[1], &lens[1]);
     gnutls_pubkey_deinit(public_key);
     if (code != 0)
-        return base_err_set(err, BASE_E_CONFIG, "%s: %s", path, gnutls_strerror(code));
+        return base_err_set(err, BASE_E_CONFIG, "%s: %s", path, neti_tls_describe_error(code));
 
     if (lens[0] != lens[1] || memcmp(ids[0], ids[1], lens[0]) != 0)
         return base_err_set(err, BASE_E_CONFIG,
@@ -260,7 +262,7 @@ static int read_ca(struct certificates *c, const char *path, struct base_err *er
     gnutls_free(pem.data);
     if (code <= 0)
         return base_err_set(err, BASE_E_CONFIG, "%s: no PEM certificates found%s%s", path,
-                            code ? ": " : "", code ? gnutls_strerror(code) : "");
+                            code ? ": " : "", code ? neti_tls_describe_error(code) : "");
     return BASE_OK;
 }
 
@@ -439,4 +441,10 @@ bool neti_tls_is_client_trusted(struct neti_tls_connection *link, gnutls_session
         link->verified = true;
     }
     return link->certified;
+}
+
+const char *neti_tls_describe_error(int code)
+{
+    BASE_USE_C_LOCALE();
+    return gnutls_strerror(code);
 }

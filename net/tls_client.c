@@ -2,6 +2,7 @@
  * for the requested host. */
 #include "net/tls_client.h"
 #include "net/net.h"
+#include "net/net_private.h"
 #include "net/tls.h"
 
 #include <errno.h>
@@ -55,7 +56,7 @@ static int load_credentials(struct net_tls_client *c, const struct net_tls_confi
     if (code < 0 || (ca && code == 0))
         return base_err_set(err, BASE_E_CONFIG, "%s: no PEM certificates found%s%s",
                             ca ? ca : "system trust store", code ? ": " : "",
-                            code ? gnutls_strerror(code) : "");
+                            code ? neti_tls_describe_error(code) : "");
     if (!config->certificate)
         return BASE_OK;
     code = gnutls_certificate_set_x509_key_file(c->credentials, config->certificate,
@@ -63,7 +64,7 @@ static int load_credentials(struct net_tls_client *c, const struct net_tls_confi
                                                 GNUTLS_X509_FMT_PEM);
     return code >= 0 ? BASE_OK
                      : base_err_set(err, BASE_E_CONFIG, "%s: %s", config->certificate,
-                                    gnutls_strerror(code));
+                                    neti_tls_describe_error(code));
 }
 
 int net_tls_client_open(int fd, const char *host, const struct net_tls_config *config,
@@ -165,7 +166,7 @@ int net_tls_client_handshake(struct net_tls_client *c, struct base_err *err)
         return base_err_set(err, BASE_E_UNAUTHORIZED,
                             "TLS: the server requires a trusted client certificate");
     if (code != GNUTLS_E_CERTIFICATE_VERIFICATION_ERROR && code != GNUTLS_E_CERTIFICATE_ERROR)
-        return base_err_set(err, BASE_E_IO, "TLS: %s", gnutls_strerror(code));
+        return base_err_set(err, BASE_E_IO, "TLS: %s", neti_tls_describe_error(code));
 
     gnutls_datum_t why = {0};
     if (gnutls_certificate_verification_status_print(

@@ -12,11 +12,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <gnutls/crypto.h>
+#include <limits.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/base64.h"
+#include "base/c_locale.h"
 #include "base/scoped.h"
 
 enum { PATH_LEN_MAX = 4096, RANDOM_LEN = NET_TOKEN_BYTES, MAC_AT = 22 };
@@ -66,7 +68,7 @@ static int read_private_file(const char *path, char *text, size_t size, struct b
                           "other users; run chmod 600 on it",
                           path);
     else if ((n = read(fd, text, size - 1)) < 0)
-        rc = base_err_set(err, BASE_E_IO, "read %s: %s", path, strerror(errno));
+        rc = base_err_set(err, BASE_E_IO, "read %s: %s", path, base_strerror(errno));
     close(fd);
 
     if (rc != BASE_OK)
@@ -241,7 +243,7 @@ static int build_record_path(const char *host, uint16_t port, bool make, char pa
         n = snprintf(path, PATH_LEN_MAX, "%s/.local/state", home);
     else
         return base_err_set(err, BASE_E_NOTFOUND, "neither XDG_STATE_HOME nor HOME is set");
-    if (n < 0 || n > PATH_LEN_MAX - 200)
+    if (n < 0 || n > PATH_LEN_MAX - 300)
         return base_err_set(err, BASE_E_LIMIT, "the path of the state directory is too long");
 
     size_t root = (size_t)n;
@@ -259,6 +261,8 @@ static int build_record_path(const char *host, uint16_t port, bool make, char pa
         return base_err_errno(err, "create", path);
 
     size_t used = strlen(path);
+    if (strlen(host) + sizeof ":65535" > NAME_MAX) /* only numeric addresses have records */
+        return base_err_set(err, BASE_E_NOTFOUND, "the host name is too long for a file name");
     /* A node configured to listen on localhost listens on 127.0.0.1. */
     snprintf(path + used, PATH_LEN_MAX - used, "/%s:%u",
              strcmp(host, "localhost") == 0 ? "127.0.0.1" : host, port);
@@ -270,7 +274,7 @@ int net_token_register_path(const char *host, uint16_t port, const char *dir, st
     char path[PATH_LEN_MAX], real[PATH_LEN_MAX], text[PATH_LEN_MAX + 16];
     BASE_TRY(build_record_path(host, port, true, path, err));
     if (!realpath(dir, real))
-        return base_err_set(err, base_err_from_errno(errno), "%s: %s", dir, strerror(errno));
+        return base_err_set(err, base_err_from_errno(errno), "%s: %s", dir, base_strerror(errno));
     snprintf(text, sizeof text, "%s/token", real);
     return write_private_file(path, text, err);
 }

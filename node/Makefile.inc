@@ -152,6 +152,8 @@ libnode_la_SOURCES = \
 	node/os/host.h \
 	node/os/latch.c \
 	node/os/latch.h \
+	node/os/link_fallback.c \
+	node/os/link_fallback.h \
 	node/os/memory.c \
 	node/os/os.h \
 	node/os/owner_fs.c \
@@ -189,6 +191,7 @@ libnode_la_SOURCES = \
 	node/query/internal.c \
 	node/query/keyspace.c \
 	node/query/keyspace.h \
+	node/query/masks.c \
 	node/query/otlp.c \
 	node/query/otlp.h \
 	node/query/owned_tables.c \

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "node/client.h"
 #include "node/os/os.h"
 #include "node/query/keyspace.h"
@@ -98,7 +99,7 @@ static bool matches_directory(const char *entry, const void *wanted)
 
 static bool matches_host(const char *entry, const void *host)
 {
-    return strcasecmp(entry, host) == 0;
+    return base_strcasecmp(entry, host) == 0;
 }
 
 /* Parses `entry` into `listed`. Returns true if it is a URL that covers `wanted`. */

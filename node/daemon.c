@@ -8,6 +8,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "node/client.h"
 #include "node/cluster/cluster.h"
@@ -65,7 +66,8 @@ static int catch_signals(struct daemon *d, struct base_err *err)
     d->signals.ready = on_signal;
     d->signals.fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
     if (d->signals.fd < 0)
-        return base_err_set(err, BASE_E_IO, "cannot set up signal handling: %s", strerror(errno));
+        return base_err_set(err, BASE_E_IO, "cannot set up signal handling: %s",
+                            base_strerror(errno));
     return net_loop_watch(d->loop, &d->signals, NET_READABLE, err);
 }
 

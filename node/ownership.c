@@ -24,6 +24,7 @@
 #include <unistd.h>
 
 #include "base/assert_locked.h"
+#include "base/c_locale.h"
 #include "base/fs.h"
 #include "base/log.h"
 #include "base/quote.h"
@@ -613,7 +614,7 @@ int nodei_enable_writes(struct node *node, struct base_err *err)
     int rc = BASE_OK;
     if (!has_write_permission(node))
         return base_err_set(err, BASE_E_READONLY, "cannot write to data directory %s: %s",
-                            node->dir, strerror(errno));
+                            node->dir, base_strerror(errno));
 
     pthread_rwlock_wrlock(&node->owner_lock);
     const bool has_read_files = atomic_load(&node->reads_files);

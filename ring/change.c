@@ -248,10 +248,19 @@ static int check_form(const struct ring_state *state, struct base_err *err)
                               BASE_SLICE_ARG(state->cluster_name));
 }
 
-/* Returns EXISTS if a member other than the one with index `member` has `address`. */
+/* Returns EXISTS if a member other than the one with index `member` has `address`, or INVALID if
+ * some member could not parse it. */
 static int check_address_free(const struct ring_state *state, struct base_slice address, int member,
                               struct base_err *err)
 {
+    const uint8_t *colon = memrchr(address.data, ':', address.len);
+    if (colon - address.data > RING_SHORT_HOST_LEN_MAX &&
+        ring_cluster_version(state) < RING_LONG_HOSTS_VERSION)
+        return base_err_set(err, BASE_E_INVALID,
+                            "broadcast_address has more than %d characters; upgrade all members "
+                            "first, or use a shorter name",
+                            RING_SHORT_HOST_LEN_MAX);
+
     int other = ring_member_find_address(state, address);
     if (other < 0 || other == member)
         return BASE_OK;

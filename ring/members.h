@@ -32,7 +32,10 @@ struct ring_token_entry;
 #define RING_NAME_LEN_MAX 63 /* data centre, rack: UTF-8 without control characters, not empty */
 #define RING_CLUSTER_NAME_LEN_MAX 127
 #define RING_HISTORY_MAX 4096
-#define RING_ADDRESS_LEN_MAX 79 /* "[v6]:port" */
+#define RING_ADDRESS_LEN_MAX 260 /* HOST:PORT */
+/* Below this cluster version, a member's HOST has at most RING_SHORT_HOST_LEN_MAX characters. */
+#define RING_LONG_HOSTS_VERSION 11
+#define RING_SHORT_HOST_LEN_MAX 63
 
 enum ring_member_state {
     RING_MEMBER_JOINING = 1, /* bootstrapping: has tokens, but not yet all of their data */

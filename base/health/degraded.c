@@ -5,6 +5,8 @@
 
 #include <stdio.h>
 
+#include "base/c_locale.h"
+
 _Static_assert(BASE_DEGRADED_COUNT <= 64, "a set of states is a 64-bit mask");
 
 const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
@@ -85,8 +87,9 @@ const struct base_degraded_info base_degraded_states[BASE_DEGRADED_COUNT] = {
          "Free space for audit_logs_dir or repair its disk; the node then recovers by itself."},
     [BASE_DEGRADED_PERMISSIONS_IGNORED] =
         {"permissions_ignored", BASE_OK,
-         "the node lets every role use every table, although the cluster has grants",
-         "Set authorizer: CassandraAuthorizer, or TRUNCATE system_auth.role_permissions."},
+         "the node lets every role use every table, although the cluster has grants or masks",
+         "Set authorizer: CassandraAuthorizer, or drop the masks and TRUNCATE "
+         "system_auth.role_permissions."},
     [BASE_DEGRADED_DISK_USAGE_HIGH] =
         {"disk_usage_high", BASE_OK,
          "data disk usage is above data_disk_usage_percentage_warn_threshold",
@@ -152,7 +155,7 @@ void base_degraded_add(struct base_degraded *report, enum base_degraded_state st
         return;
     report->states |= UINT64_C(1) << state;
     va_start(args, fmt);
-    vsnprintf(report->causes[state], sizeof report->causes[state], fmt, args);
+    base_vformat(report->causes[state], sizeof report->causes[state], fmt, args);
     va_end(args);
 }
 

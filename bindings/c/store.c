@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/c_locale.h"
 #include "base/consistency.h"
 #include "base/scoped.h"
 #include "features/admin/admin.h"
@@ -41,7 +42,7 @@ int capi_report(int rc, const struct base_err *err, struct ringlet_error *error)
     if (rc == BASE_OK)
         return 0;
     if (error)
-        snprintf(error->message, sizeof error->message, "%s", base_err_message(err, rc));
+        base_format(error->message, sizeof error->message, "%s", base_err_message(err, rc));
     return (size_t)rc < BASE_COUNT(codes) && codes[rc] ? codes[rc] : EIO;
 }
 

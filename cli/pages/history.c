@@ -18,6 +18,7 @@
 #include "features/pages/client.h"
 #include "features/pages/point.h"
 #include "model/schema/database.h"
+#include "node/os/link_fallback.h"
 #include "vtab/sqlite/header.h"
 
 enum { LISTED_DEFAULT = 20, PATH_SIZE = PATH_MAX + 32 };
@@ -294,9 +295,11 @@ static int write_file(struct job *job, const char *temporary, struct base_err *e
     if (fflush(job->file) != 0 || fsync(fileno(job->file)) != 0)
         return report_file_error(job, err);
 
-    /* Neither call replaces a file. Some file systems lack the first, and others the second. */
+    /* No call replaces a file. One without a name cannot be renamed. */
     if (linkat(AT_FDCWD, temporary, AT_FDCWD, job->path, AT_SYMLINK_FOLLOW) != 0 &&
-        (errno != EPERM || renameat2(AT_FDCWD, temporary, AT_FDCWD, job->path, RENAME_NOREPLACE)))
+        (!node_lacks_hard_links(errno) ||
+         (node_rename_new(AT_FDCWD, temporary, AT_FDCWD, job->path) != 0 &&
+          (errno != EXDEV || node_copy_new(fileno(job->file), AT_FDCWD, job->path) != 0))))
         return report_file_error(job, err);
     return BASE_OK;
 }
@@ -316,7 +319,7 @@ static int run_export(struct job *job, struct base_err *err)
 
     /* A file without a name disappears even if the process is killed. */
     const char *directory = dirname(path);
-    int fd = open(directory, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600);
+    int fd = open(directory, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
     snprintf(temporary, sizeof temporary, "/proc/self/fd/%d", fd);
     if (fd < 0) {
         snprintf(temporary, sizeof temporary, "%s.partial-XXXXXX", job->path);

@@ -11,6 +11,7 @@
 #include "cli/core/wait.h"
 #include "cli/pages/pages_private.h"
 #include "node/allow_list.h"
+#include "node/os/link_fallback.h"
 #include "vtab/extension.h"
 
 int cli_pages_parse_destination(const char *url, struct cli_pages_destination *out,
@@ -121,7 +122,8 @@ static int write_link(const char *path, const struct vtab_link_file *contents, s
         return base_err_errno(err, "create", path);
 
     int rc = BASE_OK;
-    if (write(fd, text, len) != (ssize_t)len || fsync(fd) != 0 || link(temporary, path) != 0)
+    if (write(fd, text, len) != (ssize_t)len || fsync(fd) != 0 ||
+        node_rename_new(AT_FDCWD, temporary, AT_FDCWD, path) != 0)
         rc = base_err_errno(err, "write", path);
     close(fd);
     unlink(temporary);

@@ -122,7 +122,8 @@ int cli_shell_connect(struct cli_shell *shell, struct base_err *err)
     shell->config.user = shell->user;
     shell->config.password = shell->password;
     int rc = driver_open(&shell->cql, &shell->config, err);
-    if (rc == BASE_E_UNAUTHORIZED && !shell->config.user && !shell->config.ssl)
+    if (rc == BASE_E_UNAUTHORIZED && shell->cql.denial == DRIVER_DENIAL_LOGIN &&
+        !shell->config.user && !shell->config.ssl)
         return base_err_wrap(err, rc, "log in with -u and -p");
     BASE_TRY(rc);
     BASE_AUTO_ARENA(arena);

@@ -212,12 +212,9 @@ static void put_details(struct base_buf *buf, uint8_t version, int32_t code,
 
 int cql_put_error(struct base_buf *buf, uint8_t version, const struct cql_error *error)
 {
-    struct base_slice text = error->message;
     int32_t code = downgrade_code(version, error->code);
-    if (text.len > UINT16_MAX)
-        text.len = UINT16_MAX;
     cql_wire_add_int(buf, code);
-    cql_wire_add_string(buf, text);
+    cql_wire_add_message(buf, error->message);
     put_details(buf, version, code, error);
     return base_buf_end(buf);
 }

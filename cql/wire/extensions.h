@@ -5,6 +5,9 @@
 /* A server that lists this key in SUPPORTED accepts it in the custom payload of a request, whose
  * writes then succeed only once the acknowledging replicas have synced them. */
 #define CQL_SYNC_KEY "RINGLET_SYNC"
+/* This key in the custom payload marks a schema statement that copies an existing table. Its masks
+ * are accepted even if the server does not apply them. */
+#define CQL_COPY_KEY "RINGLET_COPY"
 
 /* A server that lists this key in SUPPORTED serves relayed requests, as do the other members
  * (node/backend/relay.h). A client that names it in STARTUP may send larger writes, and its

@@ -4,6 +4,7 @@
  *  1. A count is checked against the remaining bytes before memory is allocated for its items.
  *  2. Types nest at most MODEL_TYPE_DEPTH_MAX levels deep, which bounds the recursion. */
 #include "base/arena.h"
+#include "base/c_locale.h"
 #include "cql/core/message.h"
 #include "cql/wire/wire.h"
 #include "model/type/type.h"
@@ -22,6 +23,17 @@ void cql_wire_add_string(struct base_buf *buf, struct base_slice s)
     cql_wire_add_count(buf, s.len);
     if (s.len <= UINT16_MAX)
         base_buf_add_slice(buf, s);
+}
+
+void cql_wire_add_message(struct base_buf *buf, struct base_slice s)
+{
+    const size_t start = buf->len + 2, len = s.len < UINT16_MAX ? s.len : UINT16_MAX;
+    cql_wire_add_string(buf, base_slice(s.data, len));
+    if (buf->len != start + len)
+        return;
+
+    buf->len = start + base_utf8_repair(buf->data + start, len);
+    base_put_be16(buf->data + start - 2, (uint16_t)(buf->len - start));
 }
 
 void cql_wire_add_long_string(struct base_buf *buf, struct base_slice s)
@@ -267,7 +279,9 @@ int cql_put_prefix(struct base_buf *buf, const struct cql_prefix *prefix)
     if (prefix->has_tracing_id)
         BASE_TRY(base_buf_put(buf, prefix->tracing_id.bytes, sizeof prefix->tracing_id.bytes));
     if (prefix->warning_count)
-        BASE_TRY(cql_wire_put_string_list(buf, prefix->warnings, prefix->warning_count));
+        cql_wire_add_count(buf, prefix->warning_count);
+    for (size_t i = 0; i < prefix->warning_count; i++)
+        cql_wire_add_message(buf, prefix->warnings[i]);
     if (!prefix->payload_count)
         return BASE_OK;
     cql_wire_add_count(buf, prefix->payload_count);

@@ -189,6 +189,8 @@ void cql_wire_add_count(struct base_buf *buf, size_t count);
 /* Appends a [string]. Fails with LIMIT if it is longer than 65535 bytes. */
 /* Appends a [string] or [short bytes], which have the same encoding. */
 void cql_wire_add_string(struct base_buf *buf, struct base_slice s);
+/* Appends an error or a warning as a [string], whose bytes it truncates and makes valid UTF-8. */
+void cql_wire_add_message(struct base_buf *buf, struct base_slice s);
 void cql_wire_add_long_string(struct base_buf *buf, struct base_slice s);
 /* Appends [bytes], or a null value if `s` is NULL. */
 BASE_MUST int cql_wire_put_bytes(struct base_buf *buf, const struct base_slice *s);

@@ -60,8 +60,9 @@ struct admini_snapshot {
     struct repl_streaming_stats streaming;
     struct repl_stream streams[64]; /* any further streams are omitted */
     size_t stream_count;
-    char local_dc[64];    /* also of a coordinator-only node; empty if standalone */
-    char own_address[80]; /* storage for the member's address on a standalone node */
+    char local_dc[64]; /* also of a coordinator-only node; empty if standalone */
+    char own_address[NET_ADDRESS_SIZE +
+                     2]; /* storage for the member's address on a standalone node */
 };
 /* Takes a snapshot of the cluster. The caller releases it with admini_snapshot_close(), also
  * after a failure. */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "config.h"
 #include "features/admin/admin_private.h"
 #include "features/admin/monitor.h"
@@ -63,7 +64,7 @@ static void show_caches(struct admini_renderer *l, struct base_slice json)
         const struct base_slice cache = base_json_member(json, cache_names[i].key);
         char rate[32] = "NaN";
         if (admini_get_number(cache, "requests") > 0)
-            snprintf(rate, sizeof rate, "%.3f", admini_get_number(cache, "hit_rate"));
+            base_format(rate, sizeof rate, "%.3f", admini_get_number(cache, "hit_rate"));
         admini_put(l,
                    "%-23s: entries %.0f, size %s, capacity %s, %.0f hits, %.0f requests, %s recent "
                    "hit rate, %.0f save period in seconds\n",

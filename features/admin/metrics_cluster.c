@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/scoped.h"
 #include "features/admin/admin_private.h"
 #include "features/auth/auth.h"
@@ -41,8 +42,8 @@ static void put_latencies(struct admini_metrics *m, const struct repl_stats *sta
             sum += h->counts[i];
             if (i % BUCKET_STEP != BUCKET_STEP - 1)
                 continue;
-            snprintf(labels, sizeof labels, "type=\"%s\",le=\"%.9g\"", kinds[k].name,
-                     (double)base_histogram_bound(i) / 1e6);
+            base_format(labels, sizeof labels, "type=\"%s\",le=\"%.9g\"", kinds[k].name,
+                        (double)base_histogram_bound(i) / 1e6);
             admini_metric_emit(m, "ringlet_request_latency_seconds_bucket", labels, (double)sum);
         }
         snprintf(labels, sizeof labels, "type=\"%s\",le=\"+Inf\"", kinds[k].name);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "base/scoped.h"
 #include "features/admin/admin_private.h"
@@ -123,7 +124,7 @@ int admini_gettraceprobability(struct admini_call *call)
 int admini_settraceprobability(struct admini_call *call)
 {
     char *end;
-    struct probability_task task = {call->node, strtod(call->args[0], &end)};
+    struct probability_task task = {call->node, base_strtod(call->args[0], &end)};
     if (*end || end == call->args[0] || !(task.probability >= 0 && task.probability <= 1))
         return base_err_set(call->err, BASE_E_SYNTAX,
                             "invalid probability \"%s\": expected a number from 0 to 1",

@@ -5,6 +5,7 @@
  * measure are omitted. */
 #include <strings.h>
 
+#include "base/c_locale.h"
 #include "base/container/arena_array.h"
 #include "features/admin/admin_private.h"
 #include "lsm/fence.h"
@@ -220,9 +221,9 @@ int admini_garbagecollect(struct admini_call *call)
     struct maintenance m = {.kind = COLLECT_GARBAGE, .granularity = MODEL_OVERLAPPING_ROW};
     if (take_option(call, "-g", "--granularity")) {
         const char *value = call->arg_count ? take_argument(call) : "";
-        if (strcasecmp(value, "CELL") == 0)
+        if (base_strcasecmp(value, "CELL") == 0)
             m.granularity = MODEL_OVERLAPPING_CELL;
-        else if (strcasecmp(value, "ROW") != 0)
+        else if (base_strcasecmp(value, "ROW") != 0)
             return base_err_set(call->err, BASE_E_SYNTAX,
                                 "invalid granularity \"%s\": expected ROW or CELL", value);
     }
@@ -341,7 +342,7 @@ int admini_stop(struct admini_call *call)
     const char *name = call->args[0];
     size_t i = 0, count = 0;
     int rc = BASE_OK;
-    while (i < BASE_COUNT(types) && strcasecmp(name, types[i].name) != 0)
+    while (i < BASE_COUNT(types) && base_strcasecmp(name, types[i].name) != 0)
         i++;
 
     const bool is_verify = i < BASE_COUNT(types) && types[i].kinds == 1u << LSM_TASK_VERIFY;
@@ -349,18 +350,18 @@ int admini_stop(struct admini_call *call)
         lsm_scrubber_cancel(call->node->store);
     else if (i < BASE_COUNT(types))
         count = lsm_stop_tasks(call->node->store, types[i].kinds);
-    else if (strcasecmp(name, "VALIDATION") == 0)
+    else if (base_strcasecmp(name, "VALIDATION") == 0)
         rc = node_is_clustered(call->node)
                  ? node_run_on_loop(call->node, stop_repairs, &count, call->err)
                  : BASE_OK;
-    else if (strcasecmp(name, "VIEW_BUILD") == 0)
+    else if (base_strcasecmp(name, "VIEW_BUILD") == 0)
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "cannot stop %s: queries need the result; drop the view instead", name);
     else
         rc = base_err_set(call->err, BASE_E_SYNTAX,
                           "cannot stop \"%s\": unknown type; see `ringlet help stop`", name);
 
-    if (count == 0 && strcasecmp(name, "INDEX_BUILD") == 0)
+    if (count == 0 && base_strcasecmp(name, "INDEX_BUILD") == 0)
         rc = base_err_set(call->err, BASE_E_INVALID,
                           "cannot stop %s: no rebuild_index is running, and queries need the "
                           "result of any other build; drop the index instead",

@@ -90,7 +90,7 @@ static int add_members(struct backup_topology *topology, struct base_slice membe
 static int add_rows(struct backup_topology *topology, struct node_session *session,
                     const char *table, struct base_arena *arena, struct base_err *err)
 {
-    char text[80];
+    char text[NET_ADDRESS_SIZE];
     struct base_buf rows;
     base_buf_init_in_arena(&rows, arena, RESPONSE_SIZE_MAX);
     snprintf(text, sizeof text, "SELECT data_center AS datacenter FROM system.%s", table);

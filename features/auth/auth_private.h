@@ -260,10 +260,6 @@ struct authi_state {
 };
 /* Returns the node's authentication state, creating it on first use, or NULL if out of memory. */
 struct authi_state *authi_open_state(struct node *node);
-/* Returns true if the node has AllowAllAuthorizer and admits clients that would otherwise be held
- * to their grants. A process that only holds the cluster secret admits none, and manages grants
- * whatever its options are. */
-bool authi_ignores_grants(const struct node *node);
 /* Returns CLOSED if the node is stopping. The state must exist. */
 BASE_MUST int authi_check_running(const struct node *node, struct base_err *err);
 /* Returns the state, or NULL if it has not been created. */

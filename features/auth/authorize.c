@@ -7,6 +7,8 @@
 #include "features/auth/auth_private.h"
 #include "node/query/statements.h"
 
+#define ROLE_MANAGER "org.apache.cassandra.auth.CassandraRoleManager"
+
 /* The grants of one role. */
 
 /* Stands for the ID of a role that has not been read yet, and matches every ID. */
@@ -371,8 +373,39 @@ static enum cql_progress refresh_permissions(struct node_client *client,
     return authi_principal_refresh_after_denial(client->principal, &w->wait);
 }
 
+/* Refuses a role statement of an anonymous client with the error that Cassandra has for it. */
+static int refuse_anonymous(const struct cql_statement *s, struct base_err *err)
+{
+    const char *problem = "You have to be logged in and not anonymous to perform this request";
+    int rc = BASE_E_UNAUTHORIZED;
+    for (const struct cql_property *p = s->properties; p; p = p->next) {
+        const bool is_hashed = base_slice_equal(p->name, BASE_SLICE_LIT("hashed password"));
+        if (is_hashed || base_slice_equal(p->name, BASE_SLICE_LIT("password"))) {
+            rc = BASE_E_INVALID;
+            problem = is_hashed ? ROLE_MANAGER " doesn't support HASHED_PASSWORD"
+                                : ROLE_MANAGER " doesn't support PASSWORD";
+        } else if (base_slice_equal(p->name, BASE_SLICE_LIT("superuser")) &&
+                   (s->kind == CQL_ALTER_ROLE ||
+                    base_slice_equal_nocase(p->value->text, BASE_SLICE_LIT("true")))) {
+            rc = BASE_E_UNAUTHORIZED;
+            problem = s->kind == CQL_ALTER_ROLE
+                          ? "Only superusers are allowed to alter superuser status"
+                          : "Only superusers can create a role with superuser status";
+            break;
+        }
+    }
+    return base_err_set(err, rc,
+                        "%s; roles and permissions have no effect on this node: set authenticator: "
+                        "PasswordAuthenticator and authorizer: CassandraAuthorizer, and log in",
+                        problem);
+}
+
 static enum cql_progress administer(struct node_client *client, struct cql_admin *admin)
 {
+    if (client->is_anonymous) {
+        admin->rc = refuse_anonymous(admin->statement, &admin->err);
+        return CQL_DONE;
+    }
     if (!authi_open_state(client->node)) {
         admin->rc = base_err_no_memory(&admin->err, NULL);
         return CQL_DONE;
@@ -381,7 +414,7 @@ static enum cql_progress administer(struct node_client *client, struct cql_admin
     const enum cql_statement_kind kind = admin->statement->kind;
     if (kind == CQL_CREATE_ROLE || kind == CQL_ALTER_ROLE || kind == CQL_DROP_ROLE)
         return authi_roles_change(client, admin);
-    if (kind != CQL_LIST_ROLES && authi_ignores_grants(client->node)) {
+    if (kind != CQL_LIST_ROLES && node_ignores_permissions(client->node)) {
         admin->rc = base_err_set(&admin->err, BASE_E_INVALID,
                                  "permissions and role memberships have no effect on this node, "
                                  "because its authorizer is AllowAllAuthorizer; set authorizer: "

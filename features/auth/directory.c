@@ -218,7 +218,7 @@ bool authi_directory_has_ids(const struct model_schema *schema)
 bool authi_directory_uses_ids(struct node *node)
 {
     struct model_schema *schema = node_schema(node);
-    const bool uses_ids = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
+    const bool uses_ids = !node_ignores_permissions(node) && authi_directory_has_ids(schema);
     model_schema_release(schema);
     return uses_ids;
 }

@@ -33,12 +33,6 @@ struct authi_state *authi_open_state(struct node *node)
     return auth;
 }
 
-bool authi_ignores_grants(const struct node *node)
-{
-    return !node_auth_has_permissions(node) &&
-           (node->cluster->serves_clients || node_auth_is_required(node));
-}
-
 int authi_check_running(const struct node *node, struct base_err *err)
 {
     return authi_get_state(node->cluster)->closing

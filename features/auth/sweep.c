@@ -164,7 +164,7 @@ static void on_removal_done(struct node_async *query)
 enum cql_progress authi_sweep_start(struct node *node, struct cql_admin *admin)
 {
     struct model_schema *schema = node_schema(node);
-    const bool has_grants = !authi_ignores_grants(node) && authi_directory_has_ids(schema);
+    const bool has_grants = !node_ignores_permissions(node) && authi_directory_has_ids(schema);
     model_schema_release(schema);
     struct authi_state *auth = has_grants ? authi_open_state(node) : NULL;
     struct sweep *s = auth ? calloc(1, sizeof *s) : NULL;

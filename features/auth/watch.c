@@ -1,9 +1,10 @@
 /* Notices that this node ignores permissions that other nodes enforce. Nodes do not exchange their
- * options, so the evidence is that system_auth holds grants. */
+ * options, so the evidence is that system_auth holds grants, or that the schema has masks. */
 #include "base/consistency.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "features/auth/auth_private.h"
+#include "model/schema/schema.h"
 #include "replication/replication.h"
 
 /* The first check waits for the write of the grant that added the columns for IDs. */
@@ -42,7 +43,7 @@ static void check(struct net_timer *timer)
 void authi_grant_watch_start(struct node_cluster *cluster)
 {
     struct node *node = cluster->node;
-    if (!cluster->repl || !authi_ignores_grants(node) ||
+    if (!cluster->repl || !node_ignores_permissions(node) ||
         !authi_directory_has_ids(repl_schema(cluster->repl)))
         return;
     struct authi_state *auth = authi_open_state(node);
@@ -52,9 +53,21 @@ void authi_grant_watch_start(struct node_cluster *cluster)
     net_loop_arm(cluster->loop, &auth->watch.timer, FIRST_CHECK_NS);
 }
 
+static bool has_masks(const struct model_schema *schema)
+{
+    for (size_t i = 0; i < schema->table_count; i++)
+        if (schema->tables_by_id[i]->has_masks)
+            return true;
+    return false;
+}
+
 void authi_grant_watch_report(struct node_cluster *cluster, struct base_degraded *report)
 {
     const struct authi_state *auth = authi_get_state(cluster);
     if (auth && auth->watch.has_grants)
         base_degraded_add(report, BASE_DEGRADED_PERMISSIONS_IGNORED, CAUSE);
+    else if (cluster->repl && node_ignores_permissions(cluster->node) &&
+             has_masks(repl_schema(cluster->repl)))
+        base_degraded_add(report, BASE_DEGRADED_PERMISSIONS_IGNORED,
+                          "the authorizer is AllowAllAuthorizer, although columns are masked");
 }

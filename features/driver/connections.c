@@ -20,8 +20,9 @@
 enum {
     CONNECT_MS = 5000,
     CONNECT_WITH_FALLBACK_MS = 2000, /* connect timeout if other nodes are up */
-    CONNECTIONS_MAX = 256,           /* per node */
-    IDLE_MAX = 128                   /* for all nodes together */
+    IDLE_MS_MAX = NET_KEEPALIVE_S * 1000,
+    CONNECTIONS_MAX = 256, /* per node */
+    IDLE_MAX = 128         /* for all nodes together */
 };
 
 static bool is_interrupted(void *session)
@@ -38,7 +39,7 @@ int driveri_connect(struct driver_connection *c, const struct node_location *loc
     config.ssl = location->tls;
     const int rc = driver_open(c, &config, err);
     c->config.password = NULL; /* Only the handshake needs it. */
-    if (rc != BASE_E_UNAUTHORIZED)
+    if (rc != BASE_E_UNAUTHORIZED || c->denial == DRIVER_DENIAL_LOCAL_USER)
         return rc;
 
     const char *text = base_err_message(err, rc);
@@ -66,8 +67,8 @@ int driveri_get_default_timeout_ms(const struct driveri_client *f)
 
 /* Connects and authenticates to conn->name. */
 static int connect_host(struct driveri_client *f, struct driveri_pooled *conn, uint16_t port,
-                        int connect_ms, bool is_urgent, const struct node_session *session,
-                        struct base_err *err)
+                        int connect_ms, bool is_urgent, bool has_fallback,
+                        const struct node_session *session, struct base_err *err)
 {
     const struct node_settings *s = &f->node->settings;
     struct driver_config config = {
@@ -77,6 +78,7 @@ static int connect_host(struct driveri_client *f, struct driveri_pooled *conn, u
         .relays = f->location->extensions,
         .connect_timeout_ms = connect_ms,
         .is_urgent = is_urgent,
+        .has_fallback = has_fallback,
         .request_timeout_ms = driveri_get_default_timeout_ms(f),
         .tls = {.certificate = s->internode_certificate[0] ? s->internode_certificate : NULL,
                 .key = s->internode_key[0] ? s->internode_key : NULL,
@@ -135,7 +137,10 @@ struct driveri_pooled *driveri_connection_take_idle(struct driveri_client *f, si
                                                     bool without_keyspace)
 {
     struct driveri_pooled *conn;
-    while ((conn = take_pooled(f, host, without_keyspace)) != NULL && !is_still_open(conn)) {
+    while ((conn = take_pooled(f, host, without_keyspace)) != NULL) {
+        /* A firewall or proxy may have forgotten an old connection, which no call would reveal. */
+        if (is_still_open(conn) && driveri_now_ms(f) - conn->released_ms < IDLE_MS_MAX)
+            break;
         f->arrival_count++;
         driveri_connection_free(f, conn);
     }
@@ -154,8 +159,7 @@ void driveri_connection_suspect_host(struct driveri_client *f, size_t host)
 
 bool driveri_is_final_connect_result(int rc)
 {
-    return rc == BASE_OK || rc == BASE_E_UNAUTHORIZED || rc == BASE_E_INTERRUPTED ||
-           rc == BASE_E_NOMEM;
+    return rc == BASE_OK || rc == BASE_E_INTERRUPTED || rc == BASE_E_NOMEM;
 }
 
 bool driveri_has_other_live_host(const struct driveri_client *f, size_t host)
@@ -169,10 +173,10 @@ bool driveri_has_other_live_host(const struct driveri_client *f, size_t host)
 }
 
 /* Opens a new connection to `host` and records whether the node was reachable. If the node responds
- * but cannot check the login, *outage gets a copy of the error. */
+ * but denies the login or cannot check it, *denial gets a copy of the error. */
 static int open_connection(struct driveri_client *f, size_t host,
                            const struct driveri_connection_spec *wanted,
-                           struct driveri_pooled **out, struct base_err *outage,
+                           struct driveri_pooled **out, struct base_err *denial,
                            struct base_err *err)
 {
     struct driveri_pooled *conn = calloc(1, sizeof *conn);
@@ -202,7 +206,8 @@ static int open_connection(struct driveri_client *f, size_t host,
                       err, BASE_E_OVERLOADED,
                       "%d requests to %s:%u are in flight: reduce the number of concurrent threads",
                       CONNECTIONS_MAX, conn->name, port)
-                : connect_host(f, conn, port, connect_ms, is_urgent, wanted->session, err);
+                : connect_host(f, conn, port, connect_ms, is_urgent, has_other_live_host,
+                               wanted->session, err);
 
     pthread_mutex_lock(&f->pool.mutex);
     if (rc == BASE_OK) {
@@ -218,8 +223,8 @@ static int open_connection(struct driveri_client *f, size_t host,
     pthread_mutex_unlock(&f->pool.mutex);
 
     if (rc != BASE_OK) {
-        if (conn->c.denial == DRIVER_DENIAL_OUTAGE)
-            base_err_copy(outage, err);
+        if (rc == BASE_E_UNAUTHORIZED || conn->c.denial == DRIVER_DENIAL_OUTAGE)
+            base_err_copy(denial, err);
         free(conn);
         return rc;
     }
@@ -231,8 +236,8 @@ int driveri_connection_take(struct driveri_client *f, struct driveri_connection_
                             struct driveri_pooled **out, struct base_err *err)
 {
     bool has_timed_out = false; /* the error names only the last node */
-    struct base_err local_err = {0}, outage;
-    base_err_clear(&outage);
+    struct base_err local_err = {0}, denial;
+    base_err_clear(&denial);
     err = err ? err : &local_err; /* driveri_find_live_host() reads the last node's error from it */
     struct driveri_pooled *conn = NULL;
     int rc = BASE_E_UNAVAILABLE;
@@ -252,8 +257,8 @@ int driveri_connection_take(struct driveri_client *f, struct driveri_connection_
         pthread_mutex_unlock(&f->pool.mutex);
         if (host == DRIVER_NO_HOST) {
             int search_rc = wanted->only_up ? rc : driveri_find_live_host(f, wanted, &host, err);
-            if (host == DRIVER_NO_HOST && outage.code && search_rc != BASE_E_INTERRUPTED)
-                return base_err_set(err, outage.code, "%s", outage.text);
+            if (host == DRIVER_NO_HOST && denial.code && search_rc != BASE_E_INTERRUPTED)
+                return base_err_set(err, denial.code, "%s", denial.text);
             if (host == DRIVER_NO_HOST && has_timed_out && search_rc != BASE_E_TIMEOUT)
                 base_err_set(err, search_rc, "%s, and another node timed out", base_err_text(err));
             if (host == DRIVER_NO_HOST)
@@ -264,7 +269,7 @@ int driveri_connection_take(struct driveri_client *f, struct driveri_connection_
         }
 
         conn = driveri_connection_take_idle(f, host, wanted->without_keyspace);
-        rc = conn ? BASE_OK : open_connection(f, host, wanted, &conn, &outage, err);
+        rc = conn ? BASE_OK : open_connection(f, host, wanted, &conn, &denial, err);
         has_timed_out |= rc == BASE_E_TIMEOUT;
     } while (!driveri_is_final_connect_result(rc) && !wanted->only_first);
 
@@ -275,6 +280,7 @@ int driveri_connection_take(struct driveri_client *f, struct driveri_connection_
         conn->c.config.request_timeout_ms =
             wanted->wait_ms > INT32_MAX - timeout_ms ? INT32_MAX : wanted->wait_ms + timeout_ms;
         conn->c.requests_sync = policy.is_synced;
+        conn->c.is_copying = policy.is_copying;
     }
     *out = conn;
     return rc;
@@ -283,6 +289,7 @@ int driveri_connection_take(struct driveri_client *f, struct driveri_connection_
 void driveri_connection_release(struct driveri_client *f, struct driveri_pooled *conn)
 {
     conn->c.config.interrupted_ctx = NULL;
+    conn->released_ms = driveri_now_ms(f);
     if (conn->c.fd < 0 || conn->has_request_in_flight || !node_pool_put(&f->pool, &conn->pooled))
         driveri_connection_free(f, conn);
 }

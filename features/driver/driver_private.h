@@ -171,7 +171,8 @@ struct driveri_pooled { /* a connection to one node, used by one thread at a tim
     struct node_pool_entry pooled;
     struct driver_connection c;
     size_t host; /* index into the cluster's hosts */
-    char name[64];
+    char name[NET_HOST_SIZE];
+    uint64_t released_ms;       /* when it became idle */
     bool has_request_in_flight; /* a request is in flight */
     bool is_broken;             /* a driver call failed, so further responses cannot be matched */
     char keyspace[MODEL_NAME_LEN_MAX + 1];

@@ -77,15 +77,21 @@ static int open_connection(struct driver_pipeline *p, struct base_err *err)
     driver_pipeline_close(p);
     BASE_TRY(driveri_read_password(location, &p->credentials, password, err));
 
+    struct base_err denial = {0};
     int rc = BASE_E_UNAVAILABLE;
     for (size_t i = 0; i < location->endpoint_count && !driveri_is_final_connect_result(rc); i++) {
         p->host += i > 0;
         config.host = location->endpoints[p->host % location->endpoint_count].host;
         config.port = location->endpoints[p->host % location->endpoint_count].port;
+        config.has_fallback = i + 1 < location->endpoint_count;
         base_err_clear(err);
         rc = driveri_connect(&p->connection, location, password, config, err);
+        if (rc == BASE_E_UNAUTHORIZED)
+            base_err_copy(&denial, err);
     }
     explicit_bzero(password, sizeof password);
+    if (denial.code && !driveri_is_final_connect_result(rc))
+        return base_err_set(err, BASE_E_UNAUTHORIZED, "%s", denial.text);
     if (rc != BASE_OK)
         return rc == BASE_E_TIMEOUT || rc == BASE_E_CLOSED || rc == BASE_E_IO
                    ? base_err_wrap(err, BASE_E_UNAVAILABLE, "connect")
@@ -159,6 +165,7 @@ int driver_pipeline_query(struct driver_pipeline *p, struct base_arena *arena,
 
     BASE_ASSERT(driver_pipeline_is_open(p));
     p->connection.config.request_timeout_ms = get_timeout_ms(p, size);
+    p->connection.is_copying = p->is_copying;
 
     int rc;
     struct node_backoff backoff = {0};

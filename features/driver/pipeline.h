@@ -26,6 +26,7 @@ struct driver_pipeline {
     struct node_credentials credentials;
     bool (*is_interrupted)(void *ctx); /* may be NULL */
     void *ctx;
+    bool is_copying; /* driver_pipeline_query() sends CQL_COPY_KEY */
 
     struct base_uuid schema_version; /* as of the latest driver_pipeline_sync() */
     uint64_t connection_count;       /* the number of connections that have been opened */

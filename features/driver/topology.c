@@ -11,6 +11,7 @@
 #include <poll.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "features/driver/driver_private.h"
 
@@ -232,8 +233,8 @@ int driveri_discover(struct driveri_client *f, struct base_err *err)
 static void add_reason(char *text, size_t size, const struct driver_host *host, const char *why)
 {
     size_t len = strlen(text);
-    snprintf(text + len, size - len, "%s%.63s:%u: %s", len ? "; " : "", host->name, host->port,
-             why);
+    base_format(text + len, size - len, "%s%s:%u: %s", len ? "; " : "", host->name, host->port,
+                why);
 }
 
 /* Implements driveri_find_live_host(). The caller cancels the probes that remain in
@@ -246,7 +247,7 @@ static int probe_untried_hosts(struct driveri_client *f, struct driver_probes *p
     const uint64_t until_ms = driveri_now_ms(f) + wait_ms;
     uint16_t all[DRIVER_PROBES_MAX], at;
     struct driver_host host_state[DRIVER_PROBES_MAX];
-    char why[400] = "";
+    char why[BASE_ERR_TEXT_SIZE] = "";
     int failed;
 
     pthread_mutex_lock(&f->pool.mutex);
@@ -275,7 +276,7 @@ static int probe_untried_hosts(struct driveri_client *f, struct driver_probes *p
             *host = all[at];
             return BASE_OK;
         }
-        add_reason(why, sizeof why, &host_state[at], strerror(failed));
+        add_reason(why, sizeof why, &host_state[at], base_strerror(failed));
     }
 
     return base_err_code(err) && !why[0]

@@ -5,6 +5,7 @@
  * letters, digits and underscores, so they need no escaping. */
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/consistency.h"
 #include "cql/cql.h"
 #include "cql/ddl/describe.h"
@@ -32,7 +33,7 @@ static BASE_PRINTF(2, 3) struct base_buf format(struct push_target *t, const cha
     char line[1024];
     va_list args;
     va_start(args, fmt);
-    vsnprintf(line, sizeof line, fmt, args);
+    base_vformat(line, sizeof line, fmt, args);
     va_end(args);
 
     base_buf_init_in_arena(&text, &t->arena, TEXT_LEN_MAX);
@@ -172,7 +173,9 @@ static int get_table(struct push_target *t, const struct model_table **out, stru
 static int create_object(struct push_target *t, struct base_buf text, struct base_err *err)
 {
     struct driver_reply reply;
+    t->pipeline.is_copying = true;
     const int rc = execute(t, text, BASE_CL_ONE, &reply, err);
+    t->pipeline.is_copying = false;
     return rc == BASE_E_EXISTS ? BASE_OK : rc;
 }
 

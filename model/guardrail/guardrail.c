@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/consistency.h"
 
 _Static_assert(MODEL_GUARD_COUNT <= 32, "a set of guardrails is a 32-bit mask");
@@ -120,7 +121,7 @@ BASE_PRINTF(2, 3) static void append(struct model_violation *v, const char *fmt,
     const size_t len = strlen(v->text);
     va_list args;
     va_start(args, fmt);
-    vsnprintf(v->text + len, sizeof v->text - len, fmt, args);
+    base_vformat(v->text + len, sizeof v->text - len, fmt, args);
     va_end(args);
 }
 

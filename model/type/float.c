@@ -4,6 +4,7 @@
  * another. */
 #include "model/type/kind.h"
 
+#include "base/c_locale.h"
 #include "base/digits.h"
 #include "model/type/arith.h"
 
@@ -70,7 +71,7 @@ static double widen(float f)
 
     char text[32];
     basei_float_print(f, text);
-    const double parsed = strtod_l(text, NULL, basei_c_locale());
+    const double parsed = strtod_l(text, NULL, base_c_locale());
     return (float)parsed == f ? parsed : v;
 }
 
@@ -179,7 +180,7 @@ static bool parse(struct base_slice text, bool is_float, double *out)
         return false;
     memcpy(copy, text.data, text.len);
     copy[text.len] = 0;
-    const locale_t c = basei_c_locale();
+    const locale_t c = base_c_locale();
     *out = is_float ? (double)strtof_l(copy, NULL, c) : strtod_l(copy, NULL, c);
     return true;
 }

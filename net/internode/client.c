@@ -17,6 +17,7 @@
 
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/checksum.h"
 #include "base/log.h"
 
@@ -163,7 +164,7 @@ static void fail_handshake(struct neti_peer *peer, const struct base_err *err)
     base_logf(peer->internode->config.log, peer->failed ? BASE_LOG_DEBUG : BASE_LOG_WARN,
               "internode: %s: %s", peer->address, base_err_text(err));
     peer->failed = true;
-    snprintf(peer->failure, sizeof peer->failure, "%.399s", base_err_text(err));
+    base_format(peer->failure, sizeof peer->failure, "%s", base_err_text(err));
     if (peer->internode->config.on_hello_failed)
         peer->internode->config.on_hello_failed(peer->internode->config.ctx, peer->address, err);
     neti_hello_erase_credential(&peer->hello);
@@ -505,7 +506,7 @@ static int peer_init(struct neti_peer *peer, struct net_internode *internode,
         return BASE_E_NOMEM;
 
     const bool is_v6 = strchr(peer->host, ':') != NULL;
-    snprintf(peer->authority, sizeof peer->authority, "%s%.63s%s:%u", is_v6 ? "[" : "", peer->host,
+    snprintf(peer->authority, sizeof peer->authority, "%s%.254s%s:%u", is_v6 ? "[" : "", peer->host,
              is_v6 ? "]" : "", peer->port);
     format_url(peer, "hello", peer->hello_url);
     format_url(peer, "messages", peer->messages_url);

@@ -29,7 +29,7 @@ enum {
     NETI_CHUNK_HEADER = 48,         /* header size of a response chunk */
     NETI_REPLAY_WINDOW_SIZE = 8192, /* how far the sequence numbers of a lane may be reordered */
     NETI_HELLO_SIZE_MAX = 1024,
-    NETI_URL_SIZE = 128, /* enough for the longest host name and path */
+    NETI_URL_SIZE = NET_ADDRESS_SIZE + 48, /* enough for the longest host name and path */
     NETI_PEER_EVICTION_THRESHOLD =
         64,                   /* above this count, peers idle for NETI_PEER_IDLE_NS are evicted */
     NETI_SESSIONS_MAX = 1024, /* limit on sessions whose client has proven that it has the key */
@@ -247,8 +247,8 @@ struct neti_peer {
     uint64_t used_ns; /* when a message was last queued for it */
     char *address;
     char hello_url[NETI_URL_SIZE], messages_url[NETI_URL_SIZE];
-    char authority[72]; /* HOST:PORT as in a URL */
-    char host[64];
+    char authority[NET_ADDRESS_SIZE + 2]; /* HOST:PORT as in a URL */
+    char host[NET_HOST_SIZE];
     uint16_t port;
     bool compress;     /* compress POSTs; set by the latest send */
     bool failed;       /* the last handshake failed; only the first failure is a warning */

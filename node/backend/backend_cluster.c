@@ -101,7 +101,7 @@ static bool is_cluster_stopped(const struct node_location *location)
     for (size_t i = 0; i < location->endpoint_count && rc == BASE_E_UNAVAILABLE; i++) {
         const struct node_endpoint *endpoint = &location->endpoints[i];
         const bool is_v6 = strchr(endpoint->host, ':') != NULL;
-        char url[128];
+        char url[NET_ADDRESS_SIZE + 32];
         snprintf(url, sizeof url, "http%s://%s%s%s:%u/healthz", location->tls ? "s" : "",
                  is_v6 ? "[" : "", endpoint->host, is_v6 ? "]" : "", endpoint->port);
         struct net_http_call call = {.method = "GET",

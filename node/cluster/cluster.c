@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
 #include "base/scoped.h"
@@ -377,7 +378,7 @@ static void report_degraded(void *ctx, struct base_degraded *report)
         service->report_degraded(cluster, report);
     if (accept_errno)
         base_degraded_add(report, BASE_DEGRADED_CONNECTIONS_REFUSED,
-                          "a listener cannot accept connections: %s", strerror(accept_errno));
+                          "a listener cannot accept connections: %s", base_strerror(accept_errno));
 }
 
 static int64_t take_timestamp(void *ctx)

@@ -18,7 +18,7 @@
 enum { NAMES_MAX = 64, STACK_SIZE = 512 * 1024 };
 
 struct name {
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port;
 };
 struct nodei_seeds {
@@ -189,7 +189,9 @@ int nodei_seeds_open(struct node_cluster *cluster, const struct base_slice *seed
                          strcmp(text, cluster->address) != 0;
     }
 
-    if (s->name_count && repl_ring(cluster->repl)->member_count == 0) {
+    /* A new member must know whether a name stands for itself. A client need not wait. */
+    if (s->name_count && !cluster->node->coordinator_only &&
+        repl_ring(cluster->repl)->member_count == 0) {
         resolve_all(s);
         publish_addresses(s);
     }

@@ -181,7 +181,7 @@ struct node_cluster {
     struct nodei_row_sizes row_sizes[64];            /* cache indexed by table id */
     struct nodei_client_addresses *client_addresses; /* NULL on a coordinator-only node */
     /* the listen host, and the HOST:PORT that is advertised to peers */
-    char host[64], address[RING_ADDRESS_LEN_MAX + 1];
+    char host[NET_HOST_SIZE], address[RING_ADDRESS_LEN_MAX + 1];
     uint16_t port;
     bool announced; /* the location of the token file has been recorded for local programs */
     /* authenticates local programs and peers that have no cluster secret */

@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "node/config/option.h"
 #include "node/config/settings.h"
@@ -354,9 +355,9 @@ static const struct rule *find_rule(const char *name, struct base_slice *matched
 static const char *normalize_value(const char *value)
 {
     const char *dot = strrchr(value, '.');
-    if (strcasecmp(value, "yes") == 0 || strcasecmp(value, "on") == 0)
+    if (base_strcasecmp(value, "yes") == 0 || base_strcasecmp(value, "on") == 0)
         return "true";
-    if (strcasecmp(value, "no") == 0 || strcasecmp(value, "off") == 0)
+    if (base_strcasecmp(value, "no") == 0 || base_strcasecmp(value, "off") == 0)
         return "false";
     return dot && dot[1] >= 'A' && dot[1] <= 'Z' ? dot + 1 : value;
 }

@@ -88,7 +88,7 @@ static bool normalize_host(char *host)
 static int add_endpoint(struct node_location *out, const struct scheme *scheme,
                         struct base_slice text, struct base_err *err)
 {
-    char address[128];
+    char address[NET_ADDRESS_SIZE];
     const struct scheme *repeated = cut_scheme(&text);
     if (repeated && repeated != scheme)
         return reject_url(out, "all hosts must use the same scheme", err);

@@ -11,14 +11,15 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "net/net.h"
 
 enum { NODE_LOCATION_ENDPOINTS_MAX = 64, NODE_LOCATION_URL_SIZE = 4096 };
 
 enum node_protocol { NODE_PROTOCOL_INTERNODE, NODE_PROTOCOL_NATIVE };
 
 struct node_endpoint {
-    char host[64]; /* an IP address without brackets, or a host name in lower case */
-    uint16_t port; /* never 0 */
+    char host[NET_HOST_SIZE]; /* an IP address without brackets, or a host name in lower case */
+    uint16_t port;            /* never 0 */
 };
 
 /* A plain value: it holds no pointers and may be copied. */

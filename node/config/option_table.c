@@ -86,8 +86,8 @@ static const char *const level_words[] = {"ANY",    "ONE",          "TWO",      
 const struct nodei_option nodei_options[] = {
     {"allow_all_beyond_loopback", NULL, NODEI_KIND_WORD, FIELD(allow_all_beyond_loopback), 0, 1,
      "false", bool_words,
-     "`true` permits `AllowAllAuthenticator` on a non-loopback address. Anyone who can reach the "
-     "port can then read and write all tables."},
+     "`true` lets `AllowAllAuthenticator` admit every local user, and serve a non-loopback "
+     "address. Anyone who can reach the CQL port can then read and write all tables."},
     {"allow_filtering_enabled", NULL, NODEI_KIND_WORD,
      FIELD(guardrails.of[MODEL_GUARD_ALLOW_FILTERING].fail), 0, 1, "true", enabled_words,
      "Guardrail: `false` refuses queries with ALLOW FILTERING."},
@@ -305,6 +305,11 @@ const struct nodei_option nodei_options[] = {
      "Log levels as `module=LEVEL,…`, for example `lsm=DEBUG,replication.gossip=TRACE`."},
     COUNT_GUARDRAIL("materialized_views_per_table", MODEL_GUARD_VIEWS_PER_TABLE, INT32_MAX,
                     "Guardrail on the number of materialized views of a table."),
+    {"loopback_groups", NULL, NODEI_KIND_NAMES, TEXT_FIELD(loopback_groups), 0, 0, "", NULL,
+     "Groups of this machine, by name or number, whose members count as `loopback_users`."},
+    {"loopback_users", NULL, NODEI_KIND_NAMES, TEXT_FIELD(loopback_users), 0, 0, "", NULL,
+     "Users of this machine, by name or number, whom `AllowAllAuthenticator` admits to the CQL "
+     "port besides the node's own user and root."},
     {"max_hint_window", NULL, NODEI_KIND_DURATION, FIELD(max_hint_window_ns), 0,
      30 * 86400 * SECOND, "3h", NULL,
      "No new hints are stored for a node that has been down longer than this."},

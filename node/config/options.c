@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "base/c_locale.h"
 #include "base/json.h"
 #include "base/redact/redact.h"
 #include "base/scoped.h"
@@ -59,7 +60,7 @@ static bool parse_units(const char *text, const struct unit *units, const char *
         at++;
     for (; units->name; units++) {
         size_t len = strlen(units->name);
-        if (strncasecmp(at, units->name, len) == 0 && strcmp(at + len, suffix) == 0)
+        if (base_strncasecmp(at, units->name, len) == 0 && strcmp(at + len, suffix) == 0)
             return !__builtin_mul_overflow(n, units->factor, out);
     }
     return false;
@@ -208,7 +209,7 @@ static int parse_number(const struct nodei_option *o, const char *value, uint64_
     const struct unit *units = o->kind == NODEI_KIND_NUMBER     ? none
                                : o->kind == NODEI_KIND_DURATION ? duration_units
                                                                 : size_units;
-    if (o->words && strcasecmp(value, o->words[0]) == 0) {
+    if (o->words && base_strcasecmp(value, o->words[0]) == 0) {
         *n = UINT64_MAX;
         return BASE_OK;
     }
@@ -246,11 +247,11 @@ static int report_unknown_option(const char *name, struct base_err *err)
 }
 
 /* Sets an address and a port from HOST:PORT. Port 0 selects any free port. */
-static int set_endpoint(const char *name, const char *value, char address[64], uint64_t *port,
-                        struct base_err *err)
+static int set_endpoint(const char *name, const char *value, char address[NET_HOST_SIZE],
+                        uint64_t *port, struct base_err *err)
 {
     uint16_t parsed_port = (uint16_t)*port;
-    char host[64];
+    char host[NET_HOST_SIZE];
     if (net_address_parse(value, host, &parsed_port, err) != BASE_OK)
         return base_err_wrap(err, BASE_E_CONFIG, "%s", name);
     memcpy(address, host, sizeof host);

@@ -5,6 +5,7 @@
 
 #include "lsm/core/cache_options.h"
 #include "model/guardrail/guardrail.h"
+#include "net/net.h"
 #include "node/config/config.h"
 
 /* The values of audit_logging_options. docs/reference/access.md describes each of them. */
@@ -45,11 +46,11 @@ struct node_audit_options {
  * table can describe them. */
 struct node_settings {
     char cluster_name[128];
-    char listen_address[64];
-    char broadcast_address[64]; /* empty: listen_address */
-    char seeds[1024];           /* comma-separated HOST:PORT; may be empty */
+    char listen_address[NET_HOST_SIZE];
+    char broadcast_address[NET_HOST_SIZE]; /* empty: listen_address */
+    char seeds[4096];                      /* comma-separated HOST:PORT; may be empty */
     char dc[64], rack[64];
-    char replace[128];              /* the dead member that this node replaces; empty: none */
+    char replace[NET_ADDRESS_SIZE]; /* the dead member that this node replaces; empty: none */
     char cluster_secret_file[1024]; /* empty: none */
     char seed_provider[64];
     char internode_certificate[1024], internode_key[1024], internode_ca[1024];
@@ -70,7 +71,7 @@ struct node_settings {
     uint64_t native_transport_max_request_data;
     /* The address on which a daemon serves the native protocol, and the address that it advertises
      * (empty: rpc_address). */
-    char rpc_address[64], broadcast_rpc_address[64];
+    char rpc_address[NET_HOST_SIZE], broadcast_rpc_address[NET_HOST_SIZE];
     uint64_t start_native_transport, native_transport_port;
     uint64_t cassandra_metric_names; /* /metrics also has the names of Cassandra's JMX exporter */
     uint64_t serves_cql;             /* `cql` was set */
@@ -83,9 +84,10 @@ struct node_settings {
     uint64_t client_encryption, client_encryption_optional, client_auth;
     uint64_t authenticator;             /* odd values select PasswordAuthenticator */
     uint64_t allow_all_beyond_loopback; /* AllowAllAuthenticator may serve a non-loopback address */
-    uint64_t roles_validity_ns;         /* how long credentials and roles are cached */
-    uint64_t authorizer;                /* odd values select CassandraAuthorizer */
-    uint64_t permissions_validity_ns;   /* how long permissions are cached */
+    char loopback_users[512], loopback_groups[512]; /* whom it admits on loopback */
+    uint64_t roles_validity_ns;                     /* how long credentials and roles are cached */
+    uint64_t authorizer;                            /* odd values select CassandraAuthorizer */
+    uint64_t permissions_validity_ns;               /* how long permissions are cached */
     struct node_audit_options audit;
     uint64_t memtable_space, file_cache_size;
     struct lsm_cache_options caches[LSM_CACHE_COUNT];

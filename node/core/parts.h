@@ -89,6 +89,7 @@ BASE_MUST int node_begin_request(const struct node_session *session, struct base
 /* How a session sends its requests. Zeros select the defaults. */
 struct node_request_policy {
     bool is_synced;
+    bool is_copying; /* schema statements carry CQL_COPY_KEY */
     /* The timeout of each read and write. Over cassandra://, a coordinator that exceeds it is
      * avoided until it responds to a probe. */
     unsigned timeout_ms;

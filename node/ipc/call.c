@@ -20,6 +20,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/scoped.h"
 #include "base/timestamp/timestamp.h"
 #include "net/fork.h"
@@ -131,7 +132,7 @@ static int map_shared_state(struct node *node, int fd, struct base_err *err)
                     PROT_READ | PROT_WRITE, first ? MAP_SHARED : MAP_SHARED | MAP_FIXED, fd, 0);
     if (at == MAP_FAILED) {
         close(fd);
-        return base_err_set(err, BASE_E_NOMEM, "shared memory: %s", strerror(errno));
+        return base_err_set(err, BASE_E_NOMEM, "shared memory: %s", base_strerror(errno));
     }
 
     if (!first)
@@ -171,7 +172,7 @@ static int connect_owner(const struct node *node, int *out, struct base_err *err
     socklen_t len = sizeof server;
     if (*out < 0 || connect(*out, (const struct sockaddr *)&address, sizeof address) != 0)
         rc = base_err_set(err, errno == EACCES ? BASE_E_UNAUTHORIZED : BASE_E_UNAVAILABLE,
-                          "cannot connect to %s: %s", path, strerror(errno));
+                          "cannot connect to %s: %s", path, base_strerror(errno));
     else if (getsockopt(*out, SOL_SOCKET, SO_PEERCRED, &server, &len) == 0 &&
              !nodei_ipc_is_user_allowed(node, server.uid, geteuid()))
         rc = base_err_set(err, BASE_E_UNAUTHORIZED,

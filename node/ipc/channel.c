@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/c_locale.h"
 #include "node/client.h"
 
 #define AREA_MAGIC UINT32_C(0x52474331) /* "1CGR" */
@@ -54,9 +55,7 @@ struct nodei_channel_memory {
 int nodei_report_errno(struct base_err *err, const char *what)
 {
     int errnum = errno;
-    char text[128];
-    return base_err_set(err, base_err_from_errno(errnum), "%s: %s", what,
-                        strerror_r(errnum, text, sizeof text));
+    return base_err_set(err, base_err_from_errno(errnum), "%s: %s", what, base_strerror(errnum));
 }
 
 int nodei_create_shared_memory(size_t size, int *fd, void **at, struct base_err *err)

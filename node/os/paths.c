@@ -20,6 +20,7 @@
 #include <linux/openat2.h>
 #endif
 
+#include "base/c_locale.h"
 #include "base/err.h"
 #include "node/os/file_cache.h"
 #include "node/os/os.h"
@@ -358,6 +359,6 @@ int nodei_map_file(const char *dir, const char *name, size_t size, void **out, s
 
     *out = errnum ? NULL : at;
     return errnum ? base_err_set(err, base_err_from_errno(errnum), "map %s: %s", path,
-                                 strerror(errnum))
+                                 base_strerror(errnum))
                   : BASE_OK;
 }

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "node/os/link_fallback.h"
 #include "node/os/os.h"
 
 /* Gives `fd` the group of `from`, its owning user too if this process is root, and `mode`. Failures
@@ -84,8 +85,7 @@ static int create_directory_at(int parent, const char *name, const struct stat *
         close(fd);
     }
 
-    if (renameat2(AT_FDCWD, temporary, parent, name, RENAME_NOREPLACE) == 0 ||
-        (errno == EINVAL && renameat(AT_FDCWD, temporary, parent, name) == 0))
+    if (node_rename_new(AT_FDCWD, temporary, parent, name) == 0)
         return 0;
     const int errnum = errno == EEXIST ? 0 : errno;
     (void)rmdir(temporary);

@@ -33,6 +33,7 @@
 #include "base/err.h"
 #include "base/fs.h"
 #include "node/os/file_cache.h"
+#include "node/os/link_fallback.h"
 #include "node/os/os.h"
 #include "node/os/reserve.h"
 
@@ -349,6 +350,18 @@ static int posix_remove(struct base_fs *fs, const char *path, struct base_err *e
     return remove_entry(path, 0, "remove", err);
 }
 
+/* Stands in for a hard link on a file system that has none. */
+static int copy_file(const char *from, int to_dir, const char *to_name, const char *to,
+                     struct base_err *err)
+{
+    int source;
+    BASE_TRY(node_open_file(from, O_RDONLY, &source, err));
+    const int rc =
+        node_copy_new(source, to_dir, to_name) == 0 ? BASE_OK : base_err_errno(err, "copy to", to);
+    close(source);
+    return rc;
+}
+
 /* Creates the hard link `to` if `keep_old` is set, and otherwise renames `from` to `to`. */
 static int link_or_rename(const char *from, const char *to, bool keep_old, struct base_err *err)
 {
@@ -358,7 +371,8 @@ static int link_or_rename(const char *from, const char *to, bool keep_old, struc
     int rc = node_open_parent(to, &to_dir, &to_name, err);
     if (rc == BASE_OK) {
         if (keep_old && linkat(from_dir, from_name, to_dir, to_name, 0) != 0)
-            rc = base_err_errno(err, "link", to);
+            rc = node_lacks_hard_links(errno) ? copy_file(from, to_dir, to_name, to, err)
+                                              : base_err_errno(err, "link", to);
         if (!keep_old && renameat(from_dir, from_name, to_dir, to_name) != 0)
             rc = base_err_errno(err, "rename", from);
         close(to_dir);

@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/err.h"
 #include "node/client.h"
 
@@ -31,11 +32,10 @@ int node_thread_start(pthread_t *thread, const char *name, size_t stack_size,
 
 int node_report_thread_failure(const char *name, int errnum, struct base_err *err)
 {
-    char text[128];
     return base_err_set(err, BASE_E_LIMIT,
                         "cannot start thread %s: %s; raise the limit on threads (ulimit -u, "
                         "TasksMax, pids.max) or on memory (ulimit -v)",
-                        name, strerror_r(errnum, text, sizeof text));
+                        name, base_strerror(errnum));
 }
 
 unsigned node_count_cpus(void)

@@ -14,6 +14,7 @@
 #include "node/client.h"
 #include "node/core/core.h"
 #include "node/core/parts.h"
+#include "node/query/guardrails.h"
 #include "node/query/owned_tables.h"
 #include "node/query/statements.h"
 
@@ -281,8 +282,10 @@ static int analyze_alteration(struct node_session *session, struct base_arena *a
                             BASE_SLICE_ARG(a->table->keyspace), BASE_SLICE_ARG(a->table->name));
 
     *nothing = session->node->backend->relay != NULL;
-    if (!*nothing)
-        return nodei_build_alteration(session->node, arena, schema, a, change, err);
+    if (!*nothing) {
+        BASE_TRY(nodei_build_alteration(session->node, arena, schema, a, change, err));
+        return nodei_check_masks(session->node, schema, change->table_new, err);
+    }
 
     struct base_buf body;
     base_buf_init_in_arena(&body, arena, NODE_CHANGE_SIZE_MAX);

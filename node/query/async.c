@@ -6,6 +6,7 @@
  *  1. An operation's `ready` callback is called from the loop, never from inside the call that
  *     started the operation. `in_call` distinguishes the two cases. */
 #include "node/query/async.h"
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "cql/cql.h"
 #include "model/row/mutation.h"
@@ -32,7 +33,7 @@ static struct node_client *client_of(struct cql_ports *ports)
 /* Stores the host of `address` (HOST:PORT) in `out`. Returns false if it is not numeric. */
 static bool set_failed_address(struct base_slice address, struct cql_failed_replica *out)
 {
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port;
     if (!nodei_split_address(address, host, &port))
         return false;
@@ -420,7 +421,7 @@ static void loop_trace(struct cql_ports *ports, const char *fmt, ...)
     char text[512];
     va_list args;
     va_start(args, fmt);
-    vsnprintf(text, sizeof text, fmt, args);
+    base_vformat(text, sizeof text, fmt, args);
     va_end(args);
     nodei_trace_event(client_of(ports), text);
 }

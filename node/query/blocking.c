@@ -5,7 +5,6 @@
  * Preparation recurses over terms, with about 1 KiB of stack for each level, which the caller's
  * thread may not have. Another thread therefore prepares a deeply nested statement. Execution needs
  * little stack, and must stay on the caller's thread because it calls back into the host. */
-#include <ctype.h>
 #include <semaphore.h>
 #include <stdio.h>
 
@@ -30,6 +29,7 @@
 #include "node/session/ddl.h"
 #include "node/session/read.h"
 #include "node/session/session.h"
+#include "node/session/sync.h"
 #include "node/system/system.h"
 
 #define RESULT_BYTES_MAX ((size_t)1 << 30)
@@ -251,6 +251,7 @@ static int analyze_change(struct node_session *session, struct base_arena *arena
     const int rc = analyze(&a);
     *change = a.ddl.change;
     BASE_TRY(rc);
+    call->client->is_copying = node_session_policy(session)->is_copying;
     BASE_TRY(nodei_guard_change(call->client, schema, &a.ddl, admin, err));
     *nothing = a.ddl.nothing;
     return a.ddl.nothing ? node_await_agreement(session->node, schema, err)
@@ -476,7 +477,7 @@ static bool should_forward(const struct node_query *query)
 static bool starts_with_keyword(struct base_slice text, const char *keyword)
 {
     const size_t len = strlen(keyword);
-    while (text.len && isspace(text.data[0]))
+    while (text.len && base_is_blank(text.data[0]))
         text = base_slice(text.data + 1, text.len - 1);
     return text.len > len &&
            base_slice_equal_nocase(base_slice(text.data, len), base_slice_str(keyword));

@@ -4,6 +4,7 @@
  * definitions is needed. An omitted option expresses no preference, so the analysis gives it the
  * existing table's value (cql_context.compares_only). */
 #include "node/query/create_table.h"
+#include "base/c_locale.h"
 #include "node/query/alter_table.h"
 
 #include <stdio.h>
@@ -19,6 +20,7 @@
 #include "node/core/core.h"
 #include "node/core/parts.h"
 #include "node/query/administer.h"
+#include "node/query/guardrails.h"
 #include "node/query/keyspace.h"
 #include "node/query/owned_tables.h"
 #include "node/session/ddl.h"
@@ -32,7 +34,7 @@ static int report_difference(struct base_err *err, const struct model_table *tab
     char what[512];
     va_list ap;
     va_start(ap, fmt);
-    vsnprintf(what, sizeof what, fmt, ap);
+    base_vformat(what, sizeof what, fmt, ap);
     va_end(ap);
     return base_err_set(err, BASE_E_EXISTS,
                         "table %.*s.%.*s exists with a different definition: %s",
@@ -301,6 +303,7 @@ static int analyze_create(struct node_session *session, struct base_arena *arena
     *change = ddl.change;
     BASE_TRY(rc);
     BASE_ASSERT(!ddl.nothing && change->kind == MODEL_CHANGE_TABLE_CREATE);
+    BASE_TRY(nodei_check_masks(session->node, schema, change->table_new, err));
     for (size_t i = 0; i < ddl.warning_count; i++)
         base_logf(session->node->log, BASE_LOG_WARN, "table %.*s.%.*s: %s",
                   BASE_SLICE_ARG(d->keyspace), BASE_SLICE_ARG(d->name), ddl.warnings[i]);

@@ -107,6 +107,8 @@ int nodei_guard_change(struct node_client *client, const struct model_schema *sc
 {
     const struct change_check c = {client, schema, admin, err};
     const struct model_change *change = &ddl->change;
+    if (!ddl->nothing && !client->is_copying)
+        BASE_TRY(nodei_check_masks(client->node, schema, change->table_new, err));
     if (!client->ports.limits->guardrails || ddl->nothing)
         return BASE_OK;
     switch (change->kind) {

@@ -14,6 +14,10 @@ bool nodei_report_violation(struct cql_ports *ports, const struct model_violatio
 BASE_MUST int nodei_guard_change(struct node_client *client, const struct model_schema *schema,
                                  const struct cql_ddl *ddl, struct cql_admin *admin,
                                  struct base_err *err);
+/* Returns INVALID if `table`, which may be NULL, has a mask that it lacks in `schema` and that the
+ * node or its cluster would not apply (masks.c). It may block on a coordinator-only node. */
+BASE_MUST int nodei_check_masks(const struct node *node, const struct model_schema *schema,
+                                const struct model_table *table, struct base_err *err);
 
 /* Implements cql_port_ops.get_disk_level (disk_usage.c). Any thread may call it. */
 enum model_guard_level nodei_get_disk_level(struct cql_ports *ports,

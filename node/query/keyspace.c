@@ -1,7 +1,6 @@
 /* Support for SQL connections whose main database is a keyspace (keyspace.h). */
 #include "node/query/keyspace.h"
 
-#include <ctype.h>
 #include <stdio.h>
 
 #include "base/json.h"
@@ -62,7 +61,7 @@ struct base_slice node_make_sql_name_entry(const char *sql_name)
     const struct base_slice name = base_slice_str(sql_name);
     bool is_same_in_cql = model_short_name_valid(name);
     for (size_t i = 0; i < name.len; i++)
-        is_same_in_cql &= !isupper(name.data[i]);
+        is_same_in_cql &= !base_is_upper(name.data[i]);
 
     /* DESCRIBE could not return an entry that is not UTF-8. */
     return is_same_in_cql || !base_utf8_valid(name) ? BASE_SLICE_LIT("") : name;

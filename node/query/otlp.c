@@ -150,7 +150,7 @@ static bool starts_unquoted_literal(const char *text)
 {
     struct base_uuid uuid;
     size_t len = 0;
-    while (isalnum((unsigned char)text[len]) || text[len] == '_')
+    while (base_is_alphanumeric((unsigned char)text[len]) || text[len] == '_')
         len++;
     const struct base_slice word = base_slice(text, len);
     return isdigit((unsigned char)*text) ||
@@ -171,10 +171,10 @@ static const char *find_literal_end(const char *text, char before)
         return end ? end + is_dollar_quoted : text + strlen(text) - 1;
     }
 
-    if (isalnum((unsigned char)before) || before == '_' || before == '"' ||
+    if (base_is_alphanumeric((unsigned char)before) || before == '_' || before == '"' ||
         !starts_unquoted_literal(text))
         return NULL;
-    while (isalnum((unsigned char)text[1]) || text[1] == '.' || text[1] == '-')
+    while (base_is_alphanumeric((unsigned char)text[1]) || text[1] == '.' || text[1] == '-')
         text++;
     return text;
 }

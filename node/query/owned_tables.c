@@ -66,7 +66,7 @@ struct node_cql_name node_make_shared_name(const char *sql_name)
 {
     uint64_t hash = 0;
     for (const uint8_t *c = (const uint8_t *)sql_name; *c; c++)
-        hash = base_checksum_seeded(&(uint8_t){*c < 0x80 && isupper(*c) ? *c | 0x20 : *c}, 1, hash);
+        hash = base_checksum_seeded(&(uint8_t){base_to_lower(*c)}, 1, hash);
     struct base_uuid suffix = {{0}};
     base_put_le64(suffix.bytes, hash);
     return node_make_preferred_name(sql_name, suffix);

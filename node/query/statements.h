@@ -16,7 +16,9 @@ struct node_client {
     /* The login whose rights apply (features/auth/rights.h), or NULL for a caller that has all
      * rights. The client's creator holds the reference. */
     struct auth_principal *principal;
-    bool internal; /* the node itself, which may change system keyspaces */
+    bool is_anonymous; /* a client of the native protocol that was not asked to log in */
+    bool is_copying;   /* the request has CQL_COPY_KEY */
+    bool internal;     /* the node itself, which may change system keyspaces */
     /* The remote address, for system_views.clients and traces. It is empty within this process. */
     char address[80];
     struct nodei_trace *trace; /* of the statement in progress, or NULL */
@@ -28,6 +30,11 @@ struct node_client {
 /* Initializes a client that uses the event loop's ports, of which other threads may call only
  * `authorize`. The node must be a cluster member or a coordinator-only node. */
 void node_client_init_on_loop(struct node_client *client, struct node *node);
+
+/* Returns true if the node has AllowAllAuthorizer and admits clients that would otherwise be held
+ * to their grants and masks. A process that only holds the cluster secret admits none, and manages
+ * grants whatever its options are. */
+bool node_ignores_permissions(const struct node *node);
 
 /* Returns the context for analyzing a statement against `schema` and the system schema. */
 struct cql_context node_cql_context(struct node *node, const char *keyspace,

@@ -201,7 +201,7 @@ int node_trace_begin(struct node_client *client, struct base_slice query, struct
 {
     struct node *node = client->node;
     struct nodei_trace *trace = calloc(1, sizeof *trace);
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port;
     BASE_ASSERT(!client->trace);
     *id = (struct base_uuid){0};

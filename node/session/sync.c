@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "lsm/lsm.h"
 #include "model/schema/schema.h"
 #include "node/backend/backends.h"
@@ -105,7 +106,7 @@ int node_sync_path(const char *path, struct base_err *err)
     /* Like SQLite, accept a directory that cannot be read and a file system that cannot sync. */
     return !errnum || errnum == ENOENT || errnum == EACCES || errnum == EINVAL
                ? BASE_OK
-               : base_err_set(err, BASE_E_IO, "sync %s: %s", path, strerror(errnum));
+               : base_err_set(err, BASE_E_IO, "sync %s: %s", path, base_strerror(errnum));
 }
 
 void node_session_set_synced(struct node_session *session, bool is_synced)

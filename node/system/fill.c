@@ -8,6 +8,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "lsm/lsm.h"
 #include "model/row/multicell.h"
 #include "model/row/mutation.h"
@@ -86,7 +87,7 @@ void nodei_fill_printf(struct nodei_fill *fill, const char *column, const char *
     char text[512];
     va_list args;
     va_start(args, fmt);
-    vsnprintf(text, sizeof text, fmt, args);
+    base_vformat(text, sizeof text, fmt, args);
     va_end(args);
     nodei_fill_text(fill, column, text);
 }

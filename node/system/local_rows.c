@@ -29,7 +29,7 @@ uint8_t nodei_parse_inet(const char *host, uint8_t out[16])
     return inet_pton(AF_INET6, host, out) == 1 ? 16 : 0;
 }
 
-bool nodei_split_address(struct base_slice address, char host[64], uint16_t *port)
+bool nodei_split_address(struct base_slice address, char host[NET_HOST_SIZE], uint16_t *port)
 {
     char text[RING_ADDRESS_LEN_MAX + 1];
     *port = 0;
@@ -119,7 +119,7 @@ static void put_own_addresses(struct nodei_fill *fill, int self)
     const struct node *node = fill->node;
     const struct node_settings *s = &node->settings;
     struct repl_peer_info info = {0};
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port;
 
     nodei_fill_inet(fill, "listen_address", resolve_localhost(s->listen_address));
@@ -181,7 +181,8 @@ static void fill_local(struct nodei_fill *fill)
 struct peer {
     const struct ring_member *member;
     struct repl_peer_info info;
-    char host[64], native[64]; /* internode host and CQL address, each numeric or empty */
+    char host[NET_HOST_SIZE],
+        native[NET_HOST_SIZE]; /* internode host and CQL address, each numeric or empty */
     uint16_t port;             /* internode port */
 };
 
@@ -246,7 +247,7 @@ static void fill_peers_v2(struct nodei_fill *fill)
  * system.peers is keyed by address and can list only one member for each. */
 static bool is_first_at_address(const struct nodei_fill *fill, size_t at, const char *host)
 {
-    char other[64];
+    char other[NET_HOST_SIZE];
     uint16_t port;
     int self = self_index(fill);
     if (self >= 0 &&

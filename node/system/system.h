@@ -113,7 +113,7 @@ bool nodei_fill_may_select_partition(const struct nodei_fill *fill, struct base_
 /* Cluster members (local_rows.c). */
 
 /* Splits "HOST:PORT" into its parts. Returns false if the address is malformed. */
-bool nodei_split_address(struct base_slice address, char host[64], uint16_t *port);
+bool nodei_split_address(struct base_slice address, char host[NET_HOST_SIZE], uint16_t *port);
 /* Parses a numeric address into `out`. Returns its length, or 0 if `host` is not numeric. */
 uint8_t nodei_parse_inet(const char *host, uint8_t out[16]);
 /* Returns the cluster name. The result is valid until the current row ends. */

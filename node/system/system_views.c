@@ -117,7 +117,7 @@ static void fill_thread_pools(struct nodei_fill *fill)
 /* Sets the address and the port. Returns false, and sets at most the port, for a host name. */
 static bool put_address(struct nodei_fill *fill, struct base_slice address)
 {
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port;
     if (!nodei_split_address(address, host, &port))
         return false;
@@ -193,7 +193,7 @@ static void put_gossip(struct nodei_fill *fill, const struct ring_member *m,
         put_text_state(fill, "release_version", info->version, info->native.release);
     if (info->native.address_len && inet_ntop(info->native.address_len == 4 ? AF_INET : AF_INET6,
                                               info->native.address, text, sizeof text)) {
-        char endpoint[80];
+        char endpoint[NET_ADDRESS_SIZE];
         put_text_state(fill, "rpc_address", info->version, text);
         snprintf(endpoint, sizeof endpoint, info->native.address_len == 4 ? "%s:%u" : "[%s]:%u",
                  text, info->native.port);

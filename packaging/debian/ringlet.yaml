@@ -9,6 +9,8 @@
 # clients.
 listen_address: 127.0.0.1
 rpc_address: 127.0.0.1
+# Without an authenticator, CQL admits only root and the members of these groups (adduser NAME ringlet).
+loopback_groups: ringlet
 # cluster_secret_file: /etc/ringlet/secret
 # authenticator: PasswordAuthenticator
 

@@ -19,6 +19,7 @@
  *  4. JOIN, REPLACE and a new address are proposed only after the members have connected to this
  *     node (reachability.c). That also proves that a member which the ring lists at this node's
  *     address is no longer there, so its address may be set to unknown. */
+#include "base/c_locale.h"
 #include "base/clock.h"
 #include "base/health/degraded.h"
 #include "base/log.h"
@@ -46,7 +47,7 @@ static void set_phase(struct repl *repl, enum repli_join_phase phase, enum base_
     struct repli_join *j = repl->join;
     bool moved = j->phase != phase;
     j->phase = phase;
-    vsnprintf(j->text, sizeof j->text, fmt, args);
+    base_vformat(j->text, sizeof j->text, fmt, args);
     if (!moved)
         return;
     base_logf(repl->ports.log, level, "cluster: %s", j->text);

@@ -1,5 +1,6 @@
 /* Speculative retry. Computes from the table option speculative_retry when a read contacts one more
  * replica. As in Cassandra, the option is a percentile, a duration, or the MIN or MAX of two. */
+#include "base/c_locale.h"
 #include "replication/gossip/gossip.h"
 #include "replication/read/read_private.h"
 
@@ -10,7 +11,7 @@
 static uint64_t parse_delay(const struct repl *repl, const char *text, uint64_t timeout_ns)
 {
     char *end; /* "99.9percentile" or "50ms", case-insensitive */
-    const double number = strtod(text, &end);
+    const double number = base_strtod(text, &end);
     const struct base_slice unit = base_slice_str(end);
     if (end == text || !(number >= 0))
         return UINT64_MAX;

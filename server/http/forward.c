@@ -114,7 +114,7 @@ static int build_url(struct serveri_forward *f, const struct ring_member *member
 static int set_bearer_token(struct serveri_forward *f, const char *address, struct base_err *err)
 {
     struct node_cluster *cluster = f->parent->cluster;
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port = cluster->port;
     bool is_secret;
     size_t len = 0;

@@ -218,6 +218,7 @@ static void respond_with_session(struct serveri_logins *logins, struct net_http_
     base_json_str(&w, "role",
                   sender->principal && rights != AUTH_RIGHTS_NONE ? sender->principal->role : "");
     base_json_bool(&w, "roles_log_in", node_auth_is_required(logins->cluster->node));
+    base_json_bool(&w, "ignores_permissions", node_ignores_permissions(logins->cluster->node));
     base_json_close_object(&w);
 
     if (base_json_finish(&w) == BASE_OK) {

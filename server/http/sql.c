@@ -27,6 +27,7 @@
 #include <unistd.h>
 
 #include "base/arena.h"
+#include "base/c_locale.h"
 #include "base/clock.h"
 #include "base/json.h"
 #include "model/schema/table.h"
@@ -95,7 +96,7 @@ static int create_input_file(struct sql_job *s, struct base_err *err)
     s->input = memfd_create("sql", MFD_CLOEXEC);
     if (s->input < 0 || pwrite(s->input, s->query, len, 0) != (ssize_t)len)
         return base_err_set(err, base_err_from_errno(errno), "cannot buffer the statements: %s",
-                            strerror(errno));
+                            base_strerror(errno));
     return BASE_OK;
 }
 
@@ -196,7 +197,7 @@ static int spawn_child(struct sql_job *s, const struct node_cluster *cluster, st
     BASE_TRY(build_arguments(s, cluster, argv, err));
     if (pipe2(pipe_ends, O_CLOEXEC) != 0)
         return base_err_set(err, base_err_from_errno(errno), "cannot create a pipe: %s",
-                            strerror(errno));
+                            base_strerror(errno));
     s->output = pipe_ends[0];
 
     posix_spawn_file_actions_t files;
@@ -230,7 +231,7 @@ static int spawn_child(struct sql_job *s, const struct node_cluster *cluster, st
         s->pid = 0;
     return errnum == 0 ? BASE_OK
                        : base_err_set(err, base_err_from_errno(errnum), "start %s: %s", program,
-                                      strerror(errnum));
+                                      base_strerror(errnum));
 }
 
 /* Reads the child's output until end of file. Fails after TIMEOUT_MS, if `out` is full, if the

@@ -11,6 +11,7 @@
  *     silently.
  *  5. A connection's memory remains valid until its last request has ended (`refs`), even after the
  *     socket is closed. */
+#include "base/c_locale.h"
 #include "node/relay/relay.h"
 #include "server/native/native_private.h"
 
@@ -258,7 +259,7 @@ void serveri_conn_respond_errorf(struct serveri_native_conn *conn, int16_t strea
     char text[512];
     va_list args;
     va_start(args, fmt);
-    vsnprintf(text, sizeof text, fmt, args);
+    base_vformat(text, sizeof text, fmt, args);
     va_end(args);
     /* A driver's search for a common protocol version is not worth a record. */
     if (conn->version && (code == CQL_ERROR_PROTOCOL || code == CQL_ERROR_INVALID))

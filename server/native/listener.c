@@ -3,7 +3,7 @@
  *
  * Invariants:
  *  1. An address other than loopback is served only with an authenticator, unless
- *     allow_all_beyond_loopback is set, which is logged as a warning.
+ *     allow_all_beyond_loopback is set, which is logged as a warning. startup.c restricts loopback.
  *  2. A connection that holds resources and makes no progress is closed. This covers a client that
  *     does not log in, does not complete a message, or does not read its responses. An idle
  *     connection stays open indefinitely, or until native_transport_idle_timeout.

@@ -262,7 +262,8 @@ void serveri_limits_recheck(struct serveri_native_conn *conn);
 enum serveri_native_stage {
     SERVERI_NATIVE_NEW,            /* expects STARTUP */
     SERVERI_NATIVE_AUTHENTICATING, /* expects AUTH_RESPONSE, or its login is in progress */
-    SERVERI_NATIVE_READY
+    SERVERI_NATIVE_READY,
+    SERVERI_NATIVE_ADMITTING, /* its local user is being looked up */
 };
 
 struct serveri_native_conn {

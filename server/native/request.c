@@ -798,35 +798,44 @@ static void trace_request(struct serveri_native_request *r, bool requested,
         node_trace_export(r->client, parent, !is_stored);
 }
 
-/* Strips the custom payload from `m`. Only `traceparent` and CQL_SYNC_KEY are interpreted. */
+/* The keys of a custom payload that are interpreted. */
+struct payload {
+    bool is_synced, is_copying, has_parent;
+    struct node_span_parent parent;
+};
+
+/* Strips the custom payload from `m`. */
 static int strip_custom_payload(struct serveri_native_conn *conn, struct cql_message *m,
-                                bool *is_synced, bool *has_parent, struct node_span_parent *parent,
-                                struct base_err *err)
+                                struct payload *out, struct base_err *err)
 {
     BASE_AUTO_ARENA(scratch);
     struct cql_prefix prefix;
-    *is_synced = *has_parent = false;
+    out->is_synced = out->is_copying = out->has_parent = false;
     if (!(m->flags & CQL_FLAG_CUSTOM_PAYLOAD))
         return BASE_OK;
     int rc = cql_get_prefix(m, &scratch, &prefix, err);
     for (size_t i = 0; rc == BASE_OK && i < prefix.payload_count; i++)
         if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT("traceparent")))
-            *has_parent = node_is_span_export_enabled(conn->native->node->cluster) &&
-                          node_span_parent(prefix.payload[i].value, parent);
+            out->has_parent = node_is_span_export_enabled(conn->native->node->cluster) &&
+                              node_span_parent(prefix.payload[i].value, &out->parent);
         else if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT(CQL_SYNC_KEY)))
-            *is_synced = true;
+            out->is_synced = true;
+        else if (base_slice_equal(prefix.payload[i].key, BASE_SLICE_LIT(CQL_COPY_KEY)))
+            out->is_copying = true;
     return rc;
 }
 
-/* Gives the request a private copy of the client, whose writes are synced. */
-static int request_sync(struct serveri_native_request *r, struct base_err *err)
+/* Gives the request a private copy of the client, with the flags of `payload`. */
+static int apply_payload(struct serveri_native_request *r, const struct payload *payload,
+                         struct base_err *err)
 {
     struct node_client *client = base_arena_alloc(&r->arena, sizeof *client);
     if (!client)
         return base_err_no_memory(err, NULL);
 
     *client = *r->client;
-    client->is_synced = true;
+    client->is_synced = payload->is_synced;
+    client->is_copying = payload->is_copying;
     r->client = client;
     return BASE_OK;
 }
@@ -834,11 +843,10 @@ static int request_sync(struct serveri_native_request *r, struct base_err *err)
 void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *m,
                             const char *keyspace, struct repl_permit *permit)
 {
-    struct node_span_parent parent;
-    bool is_synced, has_parent;
+    struct payload payload;
     struct base_err err = {0};
 
-    int rc = strip_custom_payload(conn, m, &is_synced, &has_parent, &parent, &err);
+    int rc = strip_custom_payload(conn, m, &payload, &err);
     if (rc != BASE_OK) {
         serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
         return;
@@ -876,8 +884,8 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
         !(is_relayed && r->options.value_count && node_relay_is_write(r->options.values->bytes)))
         rc = base_err_set(&err, BASE_E_INVALID,
                           "Request is too big: it exceeds native_transport_max_frame_size");
-    if (rc == BASE_OK && is_synced)
-        rc = request_sync(r, &err);
+    if (rc == BASE_OK && (payload.is_synced || payload.is_copying))
+        rc = apply_payload(r, &payload, &err);
     if (rc == BASE_OK && r->opcode != CQL_OPCODE_EXECUTE)
         rc = serveri_request_set_keyspace(r, keyspace, &err);
     if (rc != BASE_OK) {
@@ -901,7 +909,7 @@ void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message
     r->is_push = base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_BATCH_REQUEST)) ||
                  base_slice_equal(r->text, BASE_SLICE_LIT(PUSH_RETIRED_REQUEST));
     if (!r->is_push)
-        trace_request(r, m->flags & CQL_FLAG_TRACING, has_parent ? &parent : NULL);
+        trace_request(r, m->flags & CQL_FLAG_TRACING, payload.has_parent ? &payload.parent : NULL);
     drive_request(r, false);
 }
 

@@ -7,10 +7,15 @@
  *     buffers that it arrived in (receive.c). The login wipes its own copy by the time it ends.
  *  3. In v5, segment framing begins in both directions after the response to STARTUP.
  *  4. If passwords are required, a connection is ready only with a principal, and it is closed when
- *     that login ends. */
+ *     that login ends.
+ *  5. Otherwise it is ready only if its local user is admitted, or allow_all_beyond_loopback is
+ *     set. */
+#include "base/c_locale.h"
 #include "base/log.h"
 #include "cql/wire/extensions.h"
 #include "features/auth/auth.h"
+#include "net/local_user.h"
+#include "node/cluster/service.h"
 #include "node/core/parts.h"
 #include "server/native/native_private.h"
 
@@ -68,10 +73,12 @@ static bool version_is_supported(struct base_slice version)
 /* Returns a heap copy of at most 128 bytes of `s`, or NULL if it is empty or memory is short. */
 static char *copy_truncated(struct base_slice s)
 {
-    return s.data && s.len ? strndup((const char *)s.data, s.len < 128 ? s.len : 128) : NULL;
+    char text[129];
+    base_format(text, sizeof text, "%.*s", BASE_SLICE_ARG(s));
+    return s.len ? strdup(text) : NULL;
 }
 
-static void respond_to_startup(struct serveri_native_conn *conn, const struct cql_message *m)
+static void respond_to_startup(struct serveri_native_conn *conn, int16_t stream)
 {
     BASE_AUTO_BUF(body, 256);
 
@@ -81,13 +88,14 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
 
     if (!needs_auth) {
         conn->stage = SERVERI_NATIVE_READY;
+        conn->client.is_anonymous = true;
         net_pending_remove(&conn->native->pending, &conn->pending);
         serveri_conn_update_message_limit(conn);
-        serveri_conn_respond(conn, CQL_OPCODE_READY, m->stream, (struct base_slice){0});
+        serveri_conn_respond(conn, CQL_OPCODE_READY, stream, (struct base_slice){0});
     } else if (base_buf_end(&body) == BASE_OK) {
         conn->stage = SERVERI_NATIVE_AUTHENTICATING;
         net_pending_put(&conn->native->pending, &conn->pending, conn->client.address, conn->stage);
-        serveri_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, m->stream, base_buf_view(&body));
+        serveri_conn_respond(conn, CQL_OPCODE_AUTHENTICATE, stream, base_buf_view(&body));
     } else {
         serveri_conn_close_after_flush(conn);
     }
@@ -96,6 +104,76 @@ static void respond_to_startup(struct serveri_native_conn *conn, const struct cq
     conn->out.compression = conn->in.compression;
     conn->in.version = conn->version;
     conn->in.segments = conn->out.segments = conn->version >= 5;
+}
+
+/* A search for a client's user in loopback_users and loopback_groups. */
+struct admission {
+    struct node_offload_job job;
+    struct serveri_native_conn *conn;
+    const struct node_settings *settings;
+    int16_t stream;
+    uid_t user;
+    bool is_listed;
+};
+
+static void look_up_user(struct node_offload_job *job)
+{
+    struct admission *a = BASE_CONTAINER(job, struct admission, job);
+    a->is_listed =
+        net_is_user_listed(a->user, a->settings->loopback_users, a->settings->loopback_groups);
+}
+
+static void end_admission(struct node_offload_job *job)
+{
+    struct admission *a = BASE_CONTAINER(job, struct admission, job);
+    struct serveri_native_conn *conn = a->conn;
+    if (!conn->is_closed && a->is_listed) {
+        respond_to_startup(conn, a->stream);
+    } else if (!conn->is_closed) {
+        conn->native->stats.connections_refused++;
+        serveri_conn_respond_errorf(
+            conn, a->stream, CQL_ERROR_UNAUTHORIZED,
+            "this node has no authenticator, and does not admit the local user %u; add the user to "
+            "its option loopback_users or to a group in loopback_groups (\"%s\"), or set "
+            "authenticator: PasswordAuthenticator",
+            a->user, a->settings->loopback_groups);
+        serveri_conn_close_after_flush(conn);
+    }
+
+    free(a);
+    serveri_conn_release(conn);
+}
+
+/* Responds to STARTUP, now or later, according to the client's local user (invariant 5). */
+static int admit_local_user(struct serveri_native_conn *conn, int16_t stream, struct base_err *err)
+{
+    struct node *node = conn->native->node;
+    const struct node_settings *s = &node->settings;
+    uid_t user;
+    if (net_get_local_user(conn->stream.watch.fd, &user, err) != BASE_OK)
+        return base_err_set(err, BASE_E_UNAUTHORIZED,
+                            "this node has no authenticator, and cannot identify the client's user "
+                            "(%s); set authenticator: PasswordAuthenticator, or admit everyone "
+                            "with allow_all_beyond_loopback: true",
+                            base_err_text(err));
+    if (user == 0 || user == geteuid()) {
+        respond_to_startup(conn, stream);
+        return BASE_OK;
+    }
+
+    struct admission *a = malloc(sizeof *a);
+    if (!a)
+        return base_err_no_memory(err, NULL);
+    *a = (struct admission){
+        {.run = look_up_user, .done = end_admission}, conn, s, stream, .user = user};
+    conn->stage = SERVERI_NATIVE_ADMITTING;
+    conn->refs++;
+
+    /* The user database may be on the network, so the loop does not read it. */
+    if ((!s->loopback_users[0] && !s->loopback_groups[0]) ||
+        !node_offload_submit(&node->cluster->offload, &a->job, &(uint64_t){0}))
+        end_admission(&a->job);
+    return BASE_OK;
 }
 
 static int handle_startup(struct serveri_native_conn *conn, const struct cql_message *m,
@@ -129,7 +207,10 @@ static int handle_startup(struct serveri_native_conn *conn, const struct cql_mes
     conn->driver_name = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_NAME"));
     conn->driver_version = copy_truncated(cql_wire_map_get(pairs, count, "DRIVER_VERSION"));
 
-    respond_to_startup(conn, m);
+    const struct node *node = conn->native->node;
+    if (!node_auth_is_required(node) && !node->settings.allow_all_beyond_loopback)
+        return admit_local_user(conn, m->stream, err);
+    respond_to_startup(conn, m->stream);
     return BASE_OK;
 }
 
@@ -300,7 +381,7 @@ static int handle_register(struct serveri_native_conn *conn, const struct cql_me
     return BASE_OK;
 }
 
-/* Runs the handler of the message, and sends its failure as a protocol error. */
+/* Runs the handler of the message, and sends its failure. */
 static void handle_startup_or_register(struct serveri_native_conn *conn,
                                        const struct cql_message *m)
 {
@@ -308,8 +389,14 @@ static void handle_startup_or_register(struct serveri_native_conn *conn,
     struct base_err err = {0};
     const int rc = m->opcode == CQL_OPCODE_STARTUP ? handle_startup(conn, m, &arena, &err)
                                                    : handle_register(conn, m, &arena, &err);
-    if (rc != BASE_OK)
-        serveri_conn_respond_errorf(conn, m->stream, CQL_ERROR_PROTOCOL, "%s", err.text);
+    if (rc == BASE_OK)
+        return;
+
+    const bool is_refused = rc == BASE_E_UNAUTHORIZED || rc == BASE_E_NOMEM;
+    serveri_conn_respond_errorf(
+        conn, m->stream, is_refused ? CQL_ERROR_UNAUTHORIZED : CQL_ERROR_PROTOCOL, "%s", err.text);
+    if (is_refused)
+        serveri_conn_close_after_flush(conn);
 }
 
 bool serveri_startup_handle(struct serveri_native_conn *conn, const struct cql_message *m)

@@ -1,6 +1,7 @@
 # tests/proc: tests that run real processes
 c_tests += tests/proc/kill_test
 script_tests += \
+	tests/proc/admission_test \
 	tests/proc/audit_test \
 	tests/proc/backup_role_test \
 	tests/proc/bulk_test \
@@ -32,6 +33,7 @@ script_tests += \
 	tests/proc/degraded_test \
 	tests/proc/shared_threads_test \
 	tests/proc/shedding_test \
+	tests/proc/surroundings_test \
 	tests/proc/suspension_test \
 	tests/proc/deleted_test \
 	tests/proc/drop_dc_test \

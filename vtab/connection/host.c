@@ -9,6 +9,7 @@
  * 2. A child of fork() keeps its sites, except that it must not touch a temporary node that the
  *    parent opened. Any use of that fails, and at the end it is abandoned instead of closed.
  * 3. Sites live as long as the host. Only their nodes are opened and closed. */
+#include "base/c_locale.h"
 #include "base/consistency.h"
 #include "base/scoped.h"
 #include "features/admin/admin.h"
@@ -584,7 +585,7 @@ int vtabi_site_open(struct vtabi_site *site, const struct node_option *options, 
             "data directory %s: %s (if the table is in a cluster, run SELECT "
             "ringlet_connect(URL) before the first query; if the directory has "
             "moved, put it back or name it with SELECT ringlet_open(DIR); " VTABI_COPY_ADVICE ")",
-            site->dir, strerror(errno));
+            site->dir, base_strerror(errno));
 
     const bool read_only = is_directory && vtabi_check_writable(site, NULL) == BASE_E_READONLY;
     char file[VTABI_PATH_SIZE];

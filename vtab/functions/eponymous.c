@@ -5,6 +5,7 @@
  *
  * Each such table is called a listing. A site is a data directory or cluster as one SQLite
  * connection uses it. */
+#include "base/c_locale.h"
 #include "model/schema/database.h"
 #include "vtab/functions/functions.h"
 
@@ -273,7 +274,7 @@ static int put_json(struct base_buf *rows, struct base_slice value)
     } else if (token.kind == BASE_JSON_NUMBER) {
         snprintf(number, sizeof number, "%.*s", BASE_SLICE_ARG(token.text));
         if (strpbrk(number, ".eE"))
-            put_real(rows, strtod(number, NULL));
+            put_real(rows, base_strtod(number, NULL));
         else
             put_integer(rows, strtoll(number, NULL, 10));
     } else if (token.kind == BASE_JSON_STRING) {

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "cql/cql.h"
 
 static int read_file(const char *path, struct base_buf *out, struct base_err *err)
@@ -12,14 +13,14 @@ static int read_file(const char *path, struct base_buf *out, struct base_err *er
     FILE *file = fopen(path, "re");
     int rc = BASE_OK;
     if (!file)
-        return base_err_set(err, base_err_from_errno(errno), "%s: %s", path, strerror(errno));
+        return base_err_set(err, base_err_from_errno(errno), "%s: %s", path, base_strerror(errno));
     for (size_t n = 1; rc == BASE_OK && n;) {
         rc = base_buf_reserve(out, 65536);
         n = rc == BASE_OK ? fread(out->data + out->len, 1, 65536, file) : 0;
         out->len += n;
     }
     if (rc == BASE_OK && ferror(file))
-        rc = base_err_set(err, BASE_E_IO, "%s: %s", path, strerror(errno));
+        rc = base_err_set(err, BASE_E_IO, "%s: %s", path, base_strerror(errno));
     else if (rc != BASE_OK)
         rc = base_err_set(err, rc, "%s: %s", path, base_err_describe(rc));
     fclose(file);

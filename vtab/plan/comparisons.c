@@ -75,7 +75,7 @@ static bool find_in_sources(struct reader *r, struct scope scope, struct base_sl
 /* Returns true if the token is in `words`, each of which is between two spaces. */
 static bool is_among(struct base_slice token, const char *words)
 {
-    const int first = token.len ? tolower(token.data[0]) : 0;
+    const int first = token.len ? base_to_lower(token.data[0]) : 0;
     for (const char *p = words; first && (p = strchr(p + 1, first));)
         if (p[-1] == ' ' && !sqlite3_strnicmp(p, (const char *)token.data, (int)token.len) &&
             p[token.len] == ' ')
@@ -416,7 +416,7 @@ static void check(struct reader *r, struct scope scope, struct operand a, struct
 static size_t count_digits(struct base_slice number)
 {
     size_t count = 0;
-    for (size_t i = 0; i < number.len && !isalpha(number.data[i]); i++)
+    for (size_t i = 0; i < number.len && !base_is_letter(number.data[i]); i++)
         count += number.data[i] > (count ? '.' : '0');
     return count;
 }

@@ -7,6 +7,7 @@
  * An altered table obeys its stored definition, so it is complete even if step 3 is lost. */
 #include "vtab/schema/alter.h"
 
+#include "base/c_locale.h"
 #include "base/json.h"
 #include "model/schema/legacy.h"
 #include "model/schema/sql_definition.h"
@@ -32,7 +33,7 @@ static const char *copy_text(struct vtabi_alter *a, sqlite3_stmt *row, int colum
 
 static bool has_node_option(const char *sql)
 {
-    struct base_slice rest = base_slice_str(sql && strcasestr(sql, "node") ? sql : "");
+    struct base_slice rest = base_slice_str(sql && base_strcasestr(sql, "node") ? sql : "");
     for (struct base_slice token, last = {0}; (token = sql_next_token(&rest)).len; last = token)
         if (sql_token_is(token, "=") && sql_token_is(sql_strip_quotes(last), "node"))
             return true;

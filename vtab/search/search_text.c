@@ -56,7 +56,7 @@ struct reader {
 
 static bool is_name(struct base_slice item)
 {
-    const bool is_blob = item.len > 1 && item.data[1] == '\'' && tolower(item.data[0]) == 'x';
+    const bool is_blob = item.len > 1 && item.data[1] == '\'' && base_to_lower(item.data[0]) == 'x';
     return item.len && !isdigit(item.data[0]) && !is_blob &&
            (sql_is_word_byte(item.data[0]) || strchr("\"`[", item.data[0]));
 }

@@ -35,7 +35,7 @@ static bool put_redacted(struct base_buf *out, const struct vtabi_slow_line *lin
 
         /* The tokenizer splits a number at its point and at the sign of its exponent. */
         if (in_number && !follows_space &&
-            (first == '.' || isalnum(first) ||
+            (first == '.' || base_is_alphanumeric(first) ||
              (strchr("+-", first) && strchr("eE", token.data[-1]))))
             continue;
         if (first == '(' && (is_definition || (in_parameter && !follows_space)))

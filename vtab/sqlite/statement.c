@@ -2,6 +2,7 @@
  * so it is known to be well formed. */
 #include "vtab/sqlite/statement.h"
 
+#include "base/c_locale.h"
 #include "base/checksum.h"
 #include "model/sql/text/token.h"
 #include "vtab/sqlite/value.h"
@@ -355,7 +356,7 @@ static struct vtabi_limit_guess guess_limit(struct base_slice whole, struct base
 struct vtabi_limit_guess vtabi_guess_limit(sqlite3 *db, const char *table)
 {
     sqlite3_stmt *caller = find_calling_statement(db, table);
-    if (!strcasestr(get_sql(caller), "limit") && !strcasestr(get_sql(caller), "max"))
+    if (!base_strcasestr(get_sql(caller), "limit") && !base_strcasestr(get_sql(caller), "max"))
         return (struct vtabi_limit_guess){0};
 
     char *expanded = sqlite3_expanded_sql(caller);

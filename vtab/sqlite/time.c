@@ -203,7 +203,7 @@ static bool add_units(struct width *width, double count, struct base_slice name)
         {{"y", "yr", "year"}, {12, 0}},
     };
 
-    if (name.len > 2 && tolower(name.data[name.len - 1]) == 's')
+    if (name.len > 2 && base_to_lower(name.data[name.len - 1]) == 's')
         name.len--;
 
     for (size_t i = 0; i < BASE_COUNT(units); i++)
@@ -223,7 +223,7 @@ static struct base_slice take_token(struct base_slice *text, bool is_number)
     while (p < end && *p == ' ')
         p++;
     const uint8_t *start = p;
-    while (p < end && (is_number ? isdigit(*p) || *p == '.' : isalpha(*p)))
+    while (p < end && (is_number ? isdigit(*p) || *p == '.' : base_is_letter(*p)))
         p++;
     const struct base_slice token = base_slice(start, (size_t)(p - start));
     while (p < end && *p == ' ')

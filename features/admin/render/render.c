@@ -4,6 +4,7 @@
 #include <math.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/json.h"
 #include "features/admin/render/render.h"
 
@@ -45,7 +46,7 @@ void admini_put(struct admini_renderer *l, const char *fmt, ...)
     char line[1024];
     va_list ap;
     va_start(ap, fmt);
-    vsnprintf(line, sizeof line, fmt, ap);
+    base_vformat(line, sizeof line, fmt, ap);
     va_end(ap);
     if (l->rc == BASE_OK)
         l->rc = base_buf_put_str(l->out, line);
@@ -157,7 +158,7 @@ static double parse_number(struct base_slice value)
     char text[40] = "";
     if (value.len && value.len < sizeof text)
         memcpy(text, value.data, value.len);
-    return strtod(text, NULL);
+    return base_strtod(text, NULL);
 }
 
 double admini_get_number(struct base_slice object, const char *key)
@@ -304,7 +305,7 @@ struct admini_text admini_format_size(double bytes)
         unit++;
     }
     struct admini_text out;
-    snprintf(out.text, sizeof out.text, unit ? "%.2f %s" : "%.0f %s", bytes, units[unit]);
+    base_format(out.text, sizeof out.text, unit ? "%.2f %s" : "%.0f %s", bytes, units[unit]);
     return out;
 }
 

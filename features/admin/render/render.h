@@ -51,7 +51,7 @@ bool admini_is_true(struct base_slice object, const char *key);
 /* A formatted value. The `text` of a function's result is valid until the end of the full
  * expression, so it can be an argument of admini_put(). */
 struct admini_text {
-    char text[128];
+    char text[288]; /* holds the longest HOST:PORT */
 };
 /* Formats a size, for example as "1.50 MiB". */
 struct admini_text admini_format_size(double bytes);

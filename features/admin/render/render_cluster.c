@@ -2,6 +2,7 @@
  * column widths adapt to the values. */
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/json.h"
 #include "features/admin/render/render.h"
 
@@ -37,8 +38,8 @@ static struct admini_text format_ownership(struct base_slice node, int decimals)
     struct admini_text out = {"?"};
     struct base_slice owns = base_json_member(node, "owns");
     if (owns.len && owns.data[0] != 'n')
-        snprintf(out.text, sizeof out.text, "%.*f%%", decimals,
-                 100 * admini_get_number(node, "owns"));
+        base_format(out.text, sizeof out.text, "%.*f%%", decimals,
+                    100 * admini_get_number(node, "owns"));
     return out;
 }
 

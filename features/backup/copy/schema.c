@@ -16,6 +16,7 @@
 #include "node/client.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
+#include "node/session/sync.h"
 
 /* a cassandra:// client refreshes its schema once a second (features/driver/schema.c) */
 #define SCHEMA_REFRESH_US 1100000
@@ -121,6 +122,7 @@ static int create_annotated(const struct backup_copy_job *job, struct base_slice
                             struct base_buf *result, struct base_err *err)
 {
     size_t len = cql_split(script);
+    node_session_policy(job->to.session)->is_copying = true;
     BASE_TRY(node_cql(job->to.session, base_slice(script.data, len), result, err));
     for (;;) {
         struct base_err why = {0};

@@ -13,6 +13,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/fs.h"
 #include "base/json.h"
 #include "base/scoped.h"
@@ -135,6 +136,7 @@ int backup_check_directory_name(const char *name, const char *path, struct base_
     bool is_address = strstr(name, "://") || name[strlen(first)] == ',' ||
                       (first[0] && strncmp(name + strlen(first), "//", 2) == 0) ||
                       inet_pton(AF_INET, first, &ip) == 1;
+    BASE_USE_C_LOCALE();
     for (size_t i = 0; !is_address && i < BASE_COUNT(addresses); i++)
         is_address = fnmatch(addresses[i], first, FNM_CASEFOLD) == 0;
 

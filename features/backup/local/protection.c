@@ -3,6 +3,7 @@
 
 #include <strings.h>
 
+#include "base/c_locale.h"
 #include "model/schema/legacy.h"
 #include "model/schema/mask.h"
 #include "model/schema/sql_definition.h"
@@ -29,7 +30,7 @@ bool backup_may_declare_not_null(const struct model_table *table)
 {
     const struct base_slice sql = model_table_get_sql_definition(table);
     for (size_t at = 0; at + 4 <= sql.len; at++)
-        if (strncasecmp((const char *)sql.data + at, "null", 4) == 0)
+        if (base_strncasecmp((const char *)sql.data + at, "null", 4) == 0)
             return true;
     return false;
 }

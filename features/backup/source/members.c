@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/c_locale.h"
 #include "base/json.h"
 #include "base/scoped.h"
 #include "net/api_client.h"
@@ -38,12 +39,12 @@ struct http {
 struct request {
     struct net_http_call call;
     struct http *http;
-    char url[640];
+    char url[NET_API_ORIGIN_SIZE + 544];
 };
 
 /* How to reach a member of a cluster. */
 struct endpoint {
-    char name[96], url[96], token[NET_SECRET_LEN_MAX + 1];
+    char name[NET_ADDRESS_SIZE], url[NET_API_ORIGIN_SIZE], token[NET_SECRET_LEN_MAX + 1];
     struct node_endpoint address;
     struct request request;
 };
@@ -251,7 +252,7 @@ static int open_cluster(struct backup_source *s, struct base_err *err)
 {
     const struct node_location *location = s->location;
     struct request r = {0};
-    char url[96];
+    char url[NET_API_ORIGIN_SIZE];
     int rc = BASE_E_UNAVAILABLE;
 
     for (size_t i = 0; i < location->endpoint_count && !s->members; i++) {
@@ -450,7 +451,7 @@ static int run_on_cluster(struct backup_source *s, const struct backupi_command 
 
     for (size_t i = 0; rc == BASE_OK && i < s->member_count; i++) {
         struct endpoint *e = &s->connections->endpoints[i];
-        snprintf(e->request.url, sizeof e->request.url, "%.95s/api/v1/%s%s", e->url, command->name,
+        snprintf(e->request.url, sizeof e->request.url, "%.270s/api/v1/%s%s", e->url, command->name,
                  query);
         if (is_recipient(&s->members[i], command))
             rc = start_request(s, &s->connections->http, &e->request, e->token, command->timeout_ms,
@@ -508,7 +509,7 @@ static int read_from_directory(struct backup_source *s, struct reader *reader,
     for (size_t done = 0; done < len;) {
         const ssize_t n = pread(reader->fd, buf + done, len - done, (off_t)(offset + done));
         if (n <= 0)
-            return base_err_set(err, BASE_E_IO, "%s", n ? strerror(errno) : "it is truncated");
+            return base_err_set(err, BASE_E_IO, "%s", n ? base_strerror(errno) : "it is truncated");
         done += (size_t)n;
     }
     return BASE_OK;
@@ -521,7 +522,7 @@ static int fetch_piece(struct backup_source *s, struct reader *reader, const cha
     struct request *r = &reader->request;
     const struct endpoint *e = find_endpoint(s, member_name);
     const uint64_t left = file->size_bytes - offset, len = left < PIECE_SIZE ? left : PIECE_SIZE;
-    snprintf(r->url, sizeof r->url, "%.95s/api/v1/checkpoint-file?args=%s,%s,%" PRIu64 ",%" PRIu64,
+    snprintf(r->url, sizeof r->url, "%.270s/api/v1/checkpoint-file?args=%s,%s,%" PRIu64 ",%" PRIu64,
              e->url, s->backup->id, file->path, offset, len);
     reader->piece_offset = offset;
     for (unsigned tries = 1;; tries++) {
@@ -575,7 +576,7 @@ int backupi_source_read_log(struct backup_source *source, size_t worker,
 
     /* A node of release 0.7.0 has no gains in its mark, and refuses the fifth argument. */
     snprintf(r->url, sizeof r->url,
-             "%.95s/api/v1/checkpoint-log?args=%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "%s",
+             "%.270s/api/v1/checkpoint-log?args=%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "%s",
              e->url, args[0], args[1], args[2], args[3], node->gains.data ? ",gains" : "");
 
     BASE_TRY(perform_request(source, &reader->http, r, e->token, timeout_ms, err));

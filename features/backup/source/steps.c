@@ -3,6 +3,7 @@
  * taken by the same steps, which README.md lists. */
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/clock.h"
 #include "base/json.h"
 #include "features/backup/source/source_private.h"
@@ -224,7 +225,7 @@ int backupi_source_mark(struct backup_source *s, struct base_err *err)
 static void warn_of_member(struct backup_source *s, const struct backup_member *m)
 {
     char text[2 * BASE_ERR_TEXT_SIZE];
-    snprintf(text, sizeof text, "%.100s is not in the backup: %s", m->name, m->err.text);
+    base_format(text, sizeof text, "%s is not in the backup: %s", m->name, m->err.text);
     s->warn(s->ctx, text);
 }
 

@@ -34,6 +34,7 @@
 #include "model/schema/table_changes.h"
 #include "model/type/type.h"
 #include "node/query/owned_tables.h"
+#include "node/session/sync.h"
 
 #define CREATED "created"
 #define EMPTIED "emptied"
@@ -161,6 +162,8 @@ static int run_statement(struct editor *e, int rc)
     if (!e->ignores_cancellation)
         BASE_TRY(e->target->check_cancelled(e->err));
     base_buf_init_in_arena(&result, &e->arena, TEXT_SIZE_MAX);
+    if (!e->is_dry_run)
+        node_session_policy(e->session)->is_copying = true;
     struct base_slice rest = base_buf_view(&e->text);
     for (size_t len; rc == BASE_OK && (len = cql_split(rest)) > 0;) {
         const struct base_slice text = base_slice(rest.data, len);

@@ -2,6 +2,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/c_locale.h"
 #include "base/checksum.h"
 #include "features/backup/local/marks.h"
 #include "features/backup/target/target_private.h"
@@ -224,7 +225,7 @@ void backupi_warn(const struct backupi_selection *s, const char *fmt, ...)
     char text[512 + 8 * MODEL_NAME_LEN_MAX];
     va_list args;
     va_start(args, fmt);
-    vsnprintf(text, sizeof text, fmt, args);
+    base_vformat(text, sizeof text, fmt, args);
     va_end(args);
     s->target->warn(s->target->ctx, text);
 }

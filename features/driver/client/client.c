@@ -7,14 +7,15 @@
  *    older node responds in its own version. */
 #include "features/driver/client/client.h"
 #include "base/arena.h"
+#include "base/c_locale.h"
 #include "config.h"
 #include "cql/wire/extensions.h"
 #include "features/driver/client/server_error.h"
 #include "net/fork.h"
+#include "net/lookup.h"
 #include "net/tls_client.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -57,7 +58,7 @@ static int wait_any(const struct driver_connection *c, struct pollfd *fds, size_
         if (n > 0)
             return BASE_OK;
         if (n < 0 && errno != EINTR)
-            return base_err_set(err, BASE_E_IO, "poll: %s", strerror(errno));
+            return base_err_set(err, BASE_E_IO, "poll: %s", base_strerror(errno));
     }
 }
 
@@ -92,7 +93,7 @@ static int connect_one(struct driver_connection *c, const struct addrinfo *addre
     socklen_t len = sizeof error_code;
     int fd = net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK);
     if (fd < 0)
-        return base_err_set(err, BASE_E_IO, "socket: %s", strerror(errno));
+        return base_err_set(err, BASE_E_IO, "socket: %s", base_strerror(errno));
 
     int rc = BASE_OK;
     if (connect(fd, address->ai_addr, address->ai_addrlen) != 0) {
@@ -104,7 +105,7 @@ static int connect_one(struct driver_connection *c, const struct addrinfo *addre
         }
         if (rc == BASE_OK && error_code)
             rc = base_err_set(err, BASE_E_UNAVAILABLE, "connect to %s:%u: %s", c->config.host,
-                              c->config.port, strerror(error_code));
+                              c->config.port, base_strerror(error_code));
     }
 
     if (rc != BASE_OK) {
@@ -112,27 +113,9 @@ static int connect_one(struct driver_connection *c, const struct addrinfo *addre
         return rc;
     }
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
-    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof one); /* a command may take days */
+    net_socket_keep_alive(fd);
     c->fd = fd;
     return BASE_OK;
-}
-
-/* Tries each address of the host in turn until one accepts the connection. */
-static int connect_any(struct driver_connection *c, int64_t until_ms, struct base_err *err)
-{
-    char port[8];
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
-    snprintf(port, sizeof port, "%u", c->config.port);
-    int error_code = getaddrinfo(c->config.host, port, &hints, &list);
-    if (error_code)
-        return base_err_set(err, BASE_E_UNAVAILABLE, "%s: %s", c->config.host,
-                            gai_strerror(error_code));
-    int rc = BASE_E_UNAVAILABLE;
-    for (const struct addrinfo *a = list; a && rc != BASE_OK && rc != BASE_E_INTERRUPTED;
-         a = a->ai_next)
-        rc = connect_one(c, a, until_ms, err);
-    freeaddrinfo(list);
-    return rc;
 }
 
 int driver_write(struct driver_connection *c, struct base_err *err)
@@ -161,7 +144,7 @@ int driver_write(struct driver_connection *c, struct base_err *err)
             return BASE_E_BUSY;
         }
         return base_err_set(err, BASE_E_CLOSED, "send to %s:%u: %s", c->config.host, c->config.port,
-                            strerror(errno));
+                            base_strerror(errno));
     }
 
     base_buf_reset(&c->out.bytes);
@@ -211,7 +194,7 @@ static int read_once(struct driver_connection *c, struct base_err *err)
                             c->config.host, c->config.port);
     }
     return base_err_set(err, BASE_E_CLOSED, "receive from %s:%u: %s", c->config.host,
-                        c->config.port, strerror(errno));
+                        c->config.port, base_strerror(errno));
 }
 
 int driver_read(struct driver_connection *c, struct base_err *err)
@@ -279,15 +262,18 @@ static int begin_request(struct driver_connection *c, enum cql_opcode opcode, ui
                          struct base_err *err)
 {
     c->stream = (int16_t)(c->stream >= DRIVER_CALL_STREAM_MAX ? 1 : c->stream + 1);
-    const bool syncs = c->can_sync && c->requests_sync;
-    int rc =
-        cql_wire_begin(&c->out, opcode, c->stream, syncs ? flags | CQL_FLAG_CUSTOM_PAYLOAD : flags);
+    struct cql_wire_pair pairs[2];
+    size_t count = 0;
+    if (c->can_sync && c->requests_sync)
+        pairs[count++] = (struct cql_wire_pair){BASE_SLICE_LIT(CQL_SYNC_KEY), BASE_SLICE_LIT("")};
+    if (c->can_sync && c->is_copying)
+        pairs[count++] = (struct cql_wire_pair){BASE_SLICE_LIT(CQL_COPY_KEY), BASE_SLICE_LIT("")};
 
-    if (rc == BASE_OK && syncs) {
-        struct cql_wire_pair pair = {BASE_SLICE_LIT(CQL_SYNC_KEY), BASE_SLICE_LIT("")};
+    int rc =
+        cql_wire_begin(&c->out, opcode, c->stream, count ? flags | CQL_FLAG_CUSTOM_PAYLOAD : flags);
+    if (rc == BASE_OK && count)
         rc = cql_put_prefix(&c->out.bytes,
-                            &(struct cql_prefix){.payload = &pair, .payload_count = 1});
-    }
+                            &(struct cql_prefix){.payload = pairs, .payload_count = count});
     return rc == BASE_OK ? rc : base_err_set(err, rc, "cannot allocate memory for a request");
 }
 
@@ -500,9 +486,12 @@ static int fail_handshake(struct driver_connection *c, struct base_arena *arena,
                             "%s:%u sent an unexpected response during the handshake (opcode %u)",
                             c->config.host, c->config.port, message->opcode);
     BASE_TRY(cql_get_error(arena, message->version, message->body, &error, err));
-    int rc = error.code == CQL_ERROR_CREDENTIALS ? driver_translate_error(&error, NULL)
-             : error.code == CQL_ERROR_PROTOCOL  ? BASE_E_VERSION
-                                                 : BASE_E_INVALID;
+    if (error.code == CQL_ERROR_UNAUTHORIZED)
+        c->denial = DRIVER_DENIAL_LOCAL_USER;
+    int rc = error.code == CQL_ERROR_CREDENTIALS || error.code == CQL_ERROR_UNAUTHORIZED
+                 ? driver_translate_error(&error, NULL)
+             : error.code == CQL_ERROR_PROTOCOL ? BASE_E_VERSION
+                                                : BASE_E_INVALID;
     if (rc == BASE_E_UNAVAILABLE)
         c->denial = DRIVER_DENIAL_OUTAGE;
     return base_err_set(err, rc, "%s:%u: %.*s", c->config.host, c->config.port,
@@ -643,12 +632,13 @@ static int start_tls(struct driver_connection *c, int64_t until_ms, struct base_
 
 /* Connects and performs the handshake with one protocol version. Returns VERSION if the node
  * rejects it. */
-static int try_version(struct driver_connection *c, uint8_t version, struct base_err *err)
+static int try_version(struct driver_connection *c, const struct addrinfo *address, uint8_t version,
+                       struct base_err *err)
 {
     BASE_AUTO_ARENA(arena);
     bool lz4 = false;
     int64_t until_ms = now_ms() + c->config.connect_timeout_ms;
-    BASE_TRY(connect_any(c, until_ms, err));
+    BASE_TRY(connect_one(c, address, until_ms, err));
 
     wire_init(c, version);
     int rc = BASE_OK;
@@ -664,15 +654,69 @@ static int try_version(struct driver_connection *c, uint8_t version, struct base
     return rc;
 }
 
+static int try_address(struct driver_connection *c, const struct driver_config *config,
+                       const struct addrinfo *address, struct base_err *err)
+{
+    int version = config->version ? config->version : CQL_WIRE_VERSION_MAX, rc;
+    *c = (struct driver_connection){.config = *config, .fd = -1};
+    do
+        rc = try_version(c, address, (uint8_t)version, err);
+    while (rc == BASE_E_VERSION && !config->version && --version >= CQL_WIRE_VERSION_MIN);
+    return rc;
+}
+
+/* Tries each address in turn, because a name may stand for several nodes. The error of a node that
+ * has responded says more than that of an address at which nothing listens. */
+static int try_addresses(struct driver_connection *c, const struct driver_config *config,
+                         const struct addrinfo *address, struct base_err *err)
+{
+    enum driver_denial denial = DRIVER_DENIAL_LOGIN;
+    int rc = BASE_E_UNAVAILABLE;
+    for (; address && rc != BASE_OK && rc != BASE_E_INTERRUPTED; address = address->ai_next) {
+        struct base_err failure = {0};
+        const int one = try_address(c, config, address, &failure);
+        if (one == BASE_OK || one == BASE_E_INTERRUPTED || rc == BASE_E_TIMEOUT ||
+            (rc == BASE_E_UNAVAILABLE && denial != DRIVER_DENIAL_OUTAGE)) {
+            rc = one;
+            denial = c->denial;
+            base_err_copy(err, &failure);
+        }
+    }
+    c->denial = denial;
+    return rc;
+}
+
+static int await_lookup(const struct driver_config *config, struct net_lookup *lookup,
+                        struct base_err *err)
+{
+    const int64_t until_ms =
+        config->has_fallback ? now_ms() + config->connect_timeout_ms : INT64_MAX;
+    int error;
+    while (!net_lookup_wait(lookup, POLL_SLICE_MS)) {
+        if (config->interrupted && config->interrupted(config->interrupted_ctx))
+            return base_err_set(err, BASE_E_INTERRUPTED, "interrupted");
+        if (now_ms() >= until_ms)
+            return base_err_set(err, BASE_E_UNAVAILABLE, "%s: timed out resolving the name",
+                                config->host);
+    }
+
+    BASE_USE_C_LOCALE();
+    return net_lookup_get_addresses(lookup, &error)
+               ? BASE_OK
+               : base_err_set(err, BASE_E_UNAVAILABLE, "%s: %s", config->host, gai_strerror(error));
+}
+
 int driver_open(struct driver_connection *c, const struct driver_config *config,
                 struct base_err *err)
 {
-    memset(c, 0, sizeof *c);
-    c->config = *config;
-    c->fd = -1;
-    int version = config->version ? config->version : CQL_WIRE_VERSION_MAX, rc;
-    do
-        rc = try_version(c, (uint8_t)version, err);
-    while (rc == BASE_E_VERSION && !config->version && --version >= CQL_WIRE_VERSION_MIN);
+    *c = (struct driver_connection){.config = *config, .fd = -1};
+    struct net_lookup *lookup = net_lookup_begin(config->host, config->port);
+    if (!lookup)
+        return base_err_no_memory(err, config->host);
+
+    int rc = await_lookup(config, lookup, err);
+    if (rc == BASE_OK)
+        rc = try_addresses(c, config, net_lookup_get_addresses(lookup, NULL), err);
+    net_lookup_end(lookup);
     return rc;
 }

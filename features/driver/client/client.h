@@ -25,7 +25,8 @@ struct driver_config {
     bool relays;                     /* send CQL_RELAY_KEY if the node supports it */
     char ticket[CQL_TICKET_LEN + 1]; /* for that key, or empty; the node may replace it */
     int connect_timeout_ms, request_timeout_ms;
-    bool is_urgent; /* a login with a ticket gets no more than connect_timeout_ms */
+    bool is_urgent;    /* a login with a ticket gets no more than connect_timeout_ms */
+    bool has_fallback; /* so does resolving `host`, because the caller can try another node */
     bool ssl;
     /* Used if `ssl` is set: the optional client certificate and key, and the CA that verifies the
      * node (NULL for the system's CAs). */
@@ -48,6 +49,7 @@ enum driver_denial {
     DRIVER_DENIAL_LOGIN,              /* the user name or password is missing or wrong */
     DRIVER_DENIAL_CLIENT_CERTIFICATE, /* the server requires a trusted client certificate */
     DRIVER_DENIAL_SERVER_CERTIFICATE, /* the server's certificate is not trusted */
+    DRIVER_DENIAL_LOCAL_USER,         /* the server does not admit the user of this process */
     DRIVER_DENIAL_OUTAGE,             /* the server responds, but cannot read the role */
 };
 
@@ -60,6 +62,7 @@ struct driver_connection {
     bool can_sync;      /* the server supports CQL_SYNC_KEY */
     bool can_relay;     /* it supports CQL_RELAY_KEY, and config.relays is set */
     bool requests_sync; /* set by the caller: blocking calls send that key if they can */
+    bool is_copying;    /* likewise for CQL_COPY_KEY */
     struct cql_wire_in in;
     struct cql_wire_out out;
     struct base_buf received;

@@ -10,6 +10,7 @@
 
 #include "base/arena.h"
 #include "features/driver/client/token_map.h"
+#include "net/net.h"
 
 enum {
     DRIVER_HOSTS_MAX = DRIVER_RING_NODES_MAX + 256,
@@ -40,8 +41,8 @@ BASE_MUST int driver_metadata_parse_keyspaces(struct driver_metadata *metadata,
                                               const struct cql_result_info *result,
                                               struct base_err *err);
 
-struct driver_host { /* its index is stable for the cluster's lifetime */
-    char name[64];   /* as given for a contact point, otherwise a numeric address */
+struct driver_host {          /* its index is stable for the cluster's lifetime */
+    char name[NET_HOST_SIZE]; /* as given for a contact point, otherwise a numeric address */
     uint16_t port;
     bool is_member;          /* in the ring, according to the latest metadata */
     bool is_local_dc;        /* in the local data center; unknown for a non-member */

@@ -2,46 +2,48 @@
 #include "features/driver/client/probes.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <poll.h>
-#include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "cql/wire/wire.h"
 #include "net/fork.h"
+#include "net/lookup.h"
 #include "net/tls_client.h"
 
-static bool probe_address(struct driver_probes *probes, const struct addrinfo *address,
+static void probe_address(struct driver_probes *probes, const struct addrinfo *address,
                           uint16_t host, uint64_t until_ms)
 {
     int fd = probes->count < DRIVER_PROBES_MAX
                  ? net_socket(address->ai_family, SOCK_STREAM | SOCK_NONBLOCK)
                  : -1;
     if (fd < 0)
-        return false;
-    if (connect(fd, address->ai_addr, address->ai_addrlen) != 0 && errno != EINPROGRESS) {
+        return;
+    if (connect(fd, address->ai_addr, address->ai_addrlen) != 0 && errno != EINPROGRESS)
         close(fd);
-        return false;
-    }
-    probes->items[probes->count++] =
-        (struct driver_probe){.fd = fd, .host = host, .until_ms = until_ms};
-    return true;
+    else
+        probes->items[probes->count++] =
+            (struct driver_probe){.fd = fd, .host = host, .until_ms = until_ms};
 }
 
-bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
-                         uint16_t port, uint64_t until_ms)
+static void close_probe(struct driver_probes *probes, struct driver_probe *probe)
 {
-    char service[8];
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list;
-    bool begun = false;
-    snprintf(service, sizeof service, "%u", port);
-    if (getaddrinfo(name, service, &hints, &list) != 0)
+    if (probe->lookup)
+        net_lookup_end(probe->lookup);
+    else
+        close(probe->fd);
+    *probe = probes->items[--probes->count];
+}
+
+/* Adds a probe for each address, if the lookup of `probe` has ended. Otherwise returns false. */
+static bool probe_addresses(struct driver_probes *probes, const struct driver_probe *probe)
+{
+    if (!net_lookup_wait(probe->lookup, 0))
         return false;
-    for (const struct addrinfo *a = list; a; a = a->ai_next)
-        begun |= probe_address(probes, a, host, until_ms);
-    freeaddrinfo(list);
-    return begun;
+    for (const struct addrinfo *a = net_lookup_get_addresses(probe->lookup, NULL); a;
+         a = a->ai_next)
+        probe_address(probes, a, probe->host, probe->until_ms);
+    return true;
 }
 
 static bool has_other_probe(const struct driver_probes *probes, uint16_t host)
@@ -52,16 +54,28 @@ static bool has_other_probe(const struct driver_probes *probes, uint16_t host)
     return false;
 }
 
+bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
+                         uint16_t port, uint64_t until_ms)
+{
+    const struct driver_probe probe = {
+        probes->count < DRIVER_PROBES_MAX ? net_lookup_begin(name, port) : NULL, .fd = -1,
+        .host = host, .until_ms = until_ms};
+    if (probe.lookup && probe_addresses(probes, &probe))
+        net_lookup_end(probe.lookup);
+    else if (probe.lookup)
+        probes->items[probes->count++] = probe;
+    return has_other_probe(probes, host);
+}
+
 static void cancel_probes(struct driver_probes *probes, uint16_t host)
 {
     for (size_t i = probes->count; i-- > 0;)
-        if (probes->items[i].host == host) {
-            close(probes->items[i].fd);
-            probes->items[i] = probes->items[--probes->count];
-        }
+        if (probes->items[i].host == host)
+            close_probe(probes, &probes->items[i]);
 }
 
 #define UNDECIDED (-1)
+enum { LOOKUP_POLL_MS = 5 };
 
 /* Advances a probe according to its poll() events. Returns 0 if the host is reachable, an errno if
  * it is not, or UNDECIDED. */
@@ -95,22 +109,27 @@ bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_
                         int *error)
 {
     struct pollfd fds[DRIVER_PROBES_MAX];
-    for (size_t i = 0; i < probes->count; i++)
+    for (size_t i = 0; i < probes->count; i++) {
         fds[i] = (struct pollfd){.fd = probes->items[i].fd,
                                  .events = probes->items[i].is_request_sent ? POLLIN : POLLOUT};
+        if (probes->items[i].lookup && wait_ms > LOOKUP_POLL_MS)
+            wait_ms = LOOKUP_POLL_MS;
+    }
     if (!probes->count || poll(fds, probes->count, wait_ms) < 0)
         return false;
 
     for (size_t i = 0; i < probes->count; i++) {
         struct driver_probe *probe = &probes->items[i];
-        *error = advance_probe(probe, fds[i].revents, probes->is_tls);
+        /* The probes of the addresses take the place of a lookup, which counts as failed. */
+        *error = probe->lookup && probe_addresses(probes, probe)
+                     ? EHOSTUNREACH
+                     : advance_probe(probe, fds[i].revents, probes->is_tls);
         if (*error == UNDECIDED && now_ms < probe->until_ms)
             continue;
 
         *error = *error == UNDECIDED ? ETIMEDOUT : *error;
         *host = probe->host;
-        close(probe->fd);
-        *probe = probes->items[--probes->count];
+        close_probe(probes, probe);
         /* A host has one result: it is reachable as soon as one of its addresses responds, and
          * unreachable when the last of them has failed. */
         if (!*error)
@@ -124,5 +143,5 @@ bool driver_probes_next(struct driver_probes *probes, uint64_t now_ms, int wait_
 void driver_probes_end(struct driver_probes *probes)
 {
     while (probes->count)
-        close(probes->items[--probes->count].fd);
+        close_probe(probes, probes->items);
 }

@@ -6,12 +6,15 @@
 
 #include "base/bytes.h"
 
+struct net_lookup;
+
 enum { DRIVER_PROBES_MAX = 16 };
 
 /* The probes in flight, one per address. In each, `until_ms` is the deadline, and `is_request_sent`
  * is set once the connection is established and the response is awaited. */
 struct driver_probes {
     struct driver_probe {
+        struct net_lookup *lookup; /* while the name is being resolved; `fd` is then -1 */
         int fd;
         uint16_t host; /* the caller's host index */
         bool is_request_sent;
@@ -22,7 +25,7 @@ struct driver_probes {
 };
 
 /* Starts probing all addresses of `name`. Returns false if every attempt failed immediately or too
- * many probes are in flight. Name resolution may block. */
+ * many probes are in flight. It does not block. */
 bool driver_probes_begin(struct driver_probes *probes, uint16_t host, const char *name,
                          uint16_t port, uint64_t until_ms);
 /* Waits at most `wait_ms` for a probe result. Returns false if there is none yet. Otherwise sets

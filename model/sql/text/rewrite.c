@@ -1,7 +1,6 @@
 /* Rewrites the text of a definition for ALTER TABLE (alter.h). Only the tokens that must change do
  * so, and the result is parsed again, so this file need not understand types or constraints. */
 #include "base/checksum.h"
-#include "base/digits.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_options.h"
 #include "model/sql/column.h"
@@ -436,14 +435,6 @@ int sql_definition_spell_floats(struct base_arena *arena, const struct model_tab
     return parse_again(arena, &out, definition, err);
 }
 
-/* Adds a number with a decimal point, whatever the host's locale. */
-static void put_number(double number, struct base_buf *out)
-{
-    const locale_t before = uselocale(basei_c_locale());
-    base_buf_addf(out, "%.15g", number);
-    uselocale(before);
-}
-
 /* Adds an option to `out`, or in CQL syntax to `maps` if it is a map. */
 static void put_option(const struct model_table_option *option, union model_table_option_ref value,
                        struct base_buf *out, struct base_buf *maps)
@@ -467,7 +458,7 @@ static void put_option(const struct model_table_option *option, union model_tabl
     else if (option->kind == MODEL_OPTION_I32)
         base_buf_addf(out, "%d", (int)*value.i32);
     else
-        put_number(*value.number, out);
+        base_buf_addf(out, "%.15g", *value.number);
 }
 
 int sql_definition_update_options(struct base_arena *arena, const struct model_table *table,

@@ -5,13 +5,13 @@
 
 bool sql_is_word_byte(uint8_t c)
 {
-    return isalnum(c) || c == '_' || c >= 0x80;
+    return base_is_alphanumeric(c) || c == '_' || c >= 0x80;
 }
 
 static const uint8_t *skip_space_and_comments(const uint8_t *p, const uint8_t *end)
 {
     while (p < end) {
-        if (isspace(*p)) {
+        if (base_is_blank(*p)) {
             p++;
         } else if (end - p >= 2 && p[0] == '-' && p[1] == '-') {
             while (p < end && *p != '\n')

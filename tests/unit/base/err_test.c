@@ -44,3 +44,14 @@ TEST(long_texts_are_truncated)
         ck_assert_uint_eq(strlen(err.text), BASE_ERR_TEXT_SIZE - 1);
     }
 }
+
+TEST(messages_are_valid_utf8)
+{
+    struct base_err err = {0};
+    base_err_set(&err, BASE_E_INVALID, "'%.4s...' r\xe9sum\xff %.3s", "語語", "😀");
+    ck_assert_str_eq(err.text, "'語...' r?sum? ");
+
+    base_err_set(&err, BASE_E_INVALID, "語");
+    base_err_wrap(&err, BASE_E_INVALID, "%*s", BASE_ERR_TEXT_SIZE - 5, "");
+    ck_assert_str_eq(err.text + BASE_ERR_TEXT_SIZE - 5, ": ");
+}

@@ -365,7 +365,7 @@ TEST_GROUP(.name = "plain");
 
 TEST(addresses)
 {
-    char host[64];
+    char host[NET_HOST_SIZE];
     uint16_t port = 7000;
     ck_assert_int_eq(net_address_parse("127.0.0.2:9", host, &port, NULL), BASE_OK);
     ck_assert_str_eq(host, "127.0.0.2");

@@ -393,12 +393,15 @@ TEST(errors_of_older_versions)
         if (cases[i].code == CQL_ERROR_CAS_WRITE_UNKNOWN && cases[i].version == 4)
             ck_assert_int_eq(got.outcome.write_type, 5);
     }
-    /* An overlong message is truncated to fit. */
-    struct cql_error got, e = {.code = CQL_ERROR_INVALID, .message = random_bytes(70000)};
+    /* An overlong message is truncated to fit, between two characters. */
+    static uint8_t text[70000];
+    for (size_t i = 0; i < sizeof text; i++)
+        text[i] = (uint8_t) "é"[i % 2];
+    struct cql_error got, e = {.code = CQL_ERROR_INVALID, .message = base_slice(text, sizeof text)};
     base_buf_reset(&buf);
     ck_assert_int_eq(cql_put_error(&buf, 4, &e), BASE_OK);
     ck_ok(cql_get_error(&arena, 4, base_buf_view(&buf), &got, &err), err);
-    ck_assert_uint_eq(got.message.len, 65535);
+    ck_assert_uint_eq(got.message.len, 65534);
     base_buf_fini(&buf);
 }
 
