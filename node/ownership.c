@@ -286,6 +286,8 @@ void nodei_release_ownership(struct node *node)
         nodei_counter_id_close(node);
     if (owned && node->settings.is_cluster_member && node->counter_id.closed_cleanly)
         (void)!nodei_origin_close(node, NULL);
+    if (owned && node->catalog && node->schema) /* after a failure, the log still has it all */
+        (void)!cat_schema_store(node->catalog, node->schema, NULL);
 
     cat_close(node->catalog);
     node->catalog = NULL;

@@ -618,8 +618,11 @@ static int list_uncovered_tables(const struct ringi_transition *step)
 
     for (size_t i = 0; i < step->schema_after->table_count; i++) {
         const struct model_table *table = step->schema_after->tables_by_id[i],
-                                 *old = model_schema_table_by_id(step->schema_before, table->id);
-        if (!old || !model_gc_has_short_grace(&table->options))
+                                 *old =
+                                     model_gc_has_short_grace(&table->options)
+                                         ? model_schema_table_by_id(step->schema_before, table->id)
+                                         : NULL;
+        if (!old)
             continue;
         if (!model_gc_has_short_grace(&old->options))
             next->short_grace.epoch = next->epoch;

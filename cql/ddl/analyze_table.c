@@ -4,6 +4,8 @@
  * back (see check_readded_column() for the exception). As in Cassandra, cells with timestamps up to
  * the time of the DROP stay deleted and newer cells become visible again (model/row/row.h). */
 
+#include "base/checksum.h"
+#include "base/container/hash_table.h"
 #include "base/timestamp/timestamp.h"
 #include "cql/core/message.h"
 #include "cql/cql.h"
@@ -20,13 +22,29 @@ struct draft {
     size_t column_capacity, dropped_capacity;
     struct model_column *columns;
     struct model_dropped_column *dropped;
+    /* The places in `columns` that each name has had, and the entries that are still unused. */
+    struct base_hash_table by_name;
+    struct place {
+        struct base_hash_entry by_name;
+        struct model_column *column;
+    } * spare_places;
 };
 
-static struct model_column *find_column(const struct draft *draft, struct base_slice name)
+/* Must be called when a column is added, moved or renamed. */
+static void index_column(struct draft *draft, struct model_column *column)
 {
-    for (size_t i = 0; i < draft->table.column_count; i++)
-        if (base_slice_equal(draft->columns[i].name, name))
-            return &draft->columns[i];
+    draft->spare_places->column = column;
+    base_hash_insert(&draft->by_name, &draft->spare_places++->by_name,
+                     base_checksum(column->name.data, column->name.len));
+}
+
+static struct model_column *find_column(struct draft *draft, struct base_slice name)
+{
+    BASE_HASH_FOREACH_MATCH (struct place, place, &draft->by_name,
+                             base_checksum(name.data, name.len), by_name)
+        if (place->column < draft->columns + draft->table.column_count &&
+            base_slice_equal(place->column->name, name))
+            return place->column;
     return NULL;
 }
 
@@ -100,11 +118,16 @@ static int make_draft(struct cqli_analysis *a, const struct model_table *old, st
         base_arena_zalloc(a->arena, (draft->column_capacity + 1) * sizeof *draft->columns);
     draft->dropped =
         base_arena_zalloc(a->arena, (draft->dropped_capacity + 1) * sizeof *draft->dropped);
-    if (!draft->columns || !draft->dropped)
+    draft->spare_places =
+        base_arena_alloc(a->arena, (draft->column_capacity + dropped + 1) * sizeof(struct place));
+    draft->by_name.arena = a->arena;
+    if (!draft->columns || !draft->dropped || !draft->spare_places)
         return cqli_no_memory(a);
 
-    for (size_t i = 0; i < draft->table.column_count; i++)
+    for (size_t i = 0; i < draft->table.column_count; i++) {
         draft->columns[i] = old->columns[i];
+        index_column(draft, &draft->columns[i]);
+    }
     for (size_t i = 0; i < draft->table.dropped_count; i++)
         draft->dropped[i] = old->dropped[i];
     *out = draft;
@@ -142,6 +165,7 @@ static void add_column(struct draft *draft, const struct cql_column_def *def,
                               .kind = def->is_static ? MODEL_COLUMN_STATIC : MODEL_COLUMN_REGULAR,
                               .name = def->name,
                               .type = type};
+    index_column(draft, &draft->columns[draft->table.column_count - 1]);
 }
 
 /* Replaces the mask of `column` by that of `def`. */
@@ -596,6 +620,7 @@ static int alter_drop_columns(struct cqli_analysis *a, struct draft *draft)
         BASE_TRY(record_dropped_name(a, &draft->table, column->name));
         record_dropped_column(draft, column, time_us);
         *column = draft->columns[--draft->table.column_count];
+        index_column(draft, column);
     }
     return BASE_OK;
 }
@@ -623,6 +648,7 @@ static int alter_rename_columns(struct cqli_analysis *a, struct draft *draft)
 
         BASE_TRY(check_not_indexed(a, draft, column, "rename"));
         column->name = item->other;
+        index_column(draft, column);
     }
     return BASE_OK;
 }

@@ -3,19 +3,22 @@
  * values are described in docs/formats/catalog.md.
  *
  * Invariants:
- *  1. A log entry and the keys "epoch" and "schema" are written in one transaction, so after a
- *     crash the schema is the result of the last log entry.
+ *  1. A log entry and the key "epoch" are written in one transaction. So is "schema", except that a
+ *     large one may lag behind. The log then has the later entries, and loading applies them.
  *  2. Log entries are immutable: an entry's key must not exist when it is written.
  *  3. The log has no gaps: it holds every entry from the first epoch in "log_kept" to the last. The
  *     oldest entries are deleted by the transaction that appends, and all entries by the one that
  *     installs a snapshot. */
 #include "lsm/catalog/catalog.h"
-#include "model/schema/schema.h"
+#include "model/schema/change.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { KEY_LEN_MAX = 128, SCHEMA_LEN_MAX = 1 << 30, IDENTITY_VERSION = 1, LOG_KEY_LEN = 12 };
+/* A schema is stored once for as many entries as it has tables and keyspaces, divided by this, so
+ * that an entry's share of the cost is constant. Small schemas are stored with every entry. */
+enum { OBJECTS_PER_ENTRY = 16, LAGGING_OBJECTS_MIN = 64, PERIOD_MAX = 512 };
 #define DELETIONS_MAX 1024 /* maximum number of entries that one append deletes */
 
 static const struct base_slice key_identity = {(const uint8_t *)"identity", 8};
@@ -203,20 +206,49 @@ static void log_write_fini(struct log_write *w)
     base_buf_fini(&w->schema);
 }
 
-/* Starts a transaction with the epoch, schema and ring, which both append and install write, and
- * reserves space for `deletions` deletions. */
-static int log_write_init(struct log_write *w, const struct model_schema *schema,
+/* Returns the power of two at whose multiples of the epoch the schema is stored. */
+static uint64_t get_period(const struct model_schema *schema)
+{
+    const size_t objects = schema->table_count + schema->keyspace_count;
+    uint64_t period = 1;
+    while (objects >= LAGGING_OBJECTS_MIN && period < PERIOD_MAX &&
+           2 * period <= objects / OBJECTS_PER_ENTRY)
+        period *= 2;
+    return period;
+}
+
+/* Returns true if `after` need not be stored, because applying `entry` yields it again. In a
+ * cluster, the effect of a TRUNCATE or of a change of topology also depends on the members. */
+static bool may_lag(const struct model_schema *after, struct base_slice entry, bool is_member,
+                    const struct cat_log_retention *retention)
+{
+    BASE_AUTO_ARENA(arena);
+    struct model_change change;
+    return after->epoch % get_period(after) != 0 &&
+           (retention->entries == 0 || retention->entries >= PERIOD_MAX) &&
+           model_change_decode(&arena, entry, &change, NULL) == BASE_OK &&
+           change.kind != MODEL_CHANGE_TOPOLOGY &&
+           !(is_member && change.kind == MODEL_CHANGE_TABLE_TRUNCATE);
+}
+
+/* Starts a transaction with the epoch, the ring and, unless `lags` is set, the schema. It reserves
+ * space for `deletions` deletions. */
+static int log_write_init(struct log_write *w, const struct model_schema *schema, bool lags,
                           struct base_slice ring, size_t deletions, struct base_err *err)
 {
     *w = (struct log_write){0};
     base_buf_init(&w->schema, SCHEMA_LEN_MAX);
     w->pairs = calloc(deletions + 8, sizeof *w->pairs);
     w->keys = calloc(deletions + 1, sizeof *w->keys);
-    int rc = w->pairs && w->keys ? model_schema_encode(schema, &w->schema) : BASE_E_NOMEM;
+    int rc = w->pairs && w->keys ? BASE_OK : BASE_E_NOMEM;
+    if (rc == BASE_OK && !lags)
+        rc = model_schema_encode(schema, &w->schema);
     BASE_TRY(base_err_explain(err, rc, "catalog: schema"));
     base_put_le64(w->epoch, schema->epoch);
     w->pairs[w->count++] = (struct cat_pair){.key = key_epoch, .value = base_slice(w->epoch, 8)};
-    w->pairs[w->count++] = (struct cat_pair){.key = key_schema, .value = base_buf_view(&w->schema)};
+    if (!lags)
+        w->pairs[w->count++] =
+            (struct cat_pair){.key = key_schema, .value = base_buf_view(&w->schema)};
     if (ring.len)
         w->pairs[w->count++] = (struct cat_pair){.key = key_ring, .value = ring};
     return BASE_OK;
@@ -263,11 +295,13 @@ int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice ch
         return report_stale(epoch, last, err);
     BASE_TRY(read_retained_range(cat, last, &retained, err));
 
-    int rc = log_write_init(&w, after, ring, DELETIONS_MAX, err);
+    const bool lags = may_lag(after, change, ring.len > 0, retention);
+    int rc = log_write_init(&w, after, lags, ring, DELETIONS_MAX, err);
     if (rc == BASE_OK) {
         uint8_t key[LOG_KEY_LEN];
         retained.bytes += change.len;
-        truncate_log(cat, &w, retention, w.schema.len + ring.len, epoch, &retained);
+        if (!lags)
+            truncate_log(cat, &w, retention, w.schema.len + ring.len, epoch, &retained);
 
         w.pairs[w.count++] =
             (struct cat_pair){.key = log_key(key, epoch), .value = change, .must_be_new = true};
@@ -291,7 +325,7 @@ static int replace_log(struct cat_catalog *cat, uint64_t last, const struct mode
     struct log_write w = {0};
     BASE_TRY(read_retained_range(cat, last, &retained, err));
 
-    int rc = log_write_init(&w, schema, ring, (size_t)(last + 1 - retained.first), err);
+    int rc = log_write_init(&w, schema, false, ring, (size_t)(last + 1 - retained.first), err);
     if (rc == BASE_OK) {
         for (uint64_t epoch = retained.first; epoch <= last; epoch++)
             log_write_delete(&w, epoch);
@@ -344,6 +378,23 @@ int cat_ring_load(struct cat_catalog *cat, struct base_buf *out, struct base_err
     return cat->ops->get(cat, key_ring, out, err);
 }
 
+/* Replaces *schema by the result of the next log entry. */
+static int apply_next_entry(struct cat_catalog *cat, struct model_schema **schema,
+                            struct base_err *err)
+{
+    BASE_AUTO_BUF(entry, SCHEMA_LEN_MAX);
+    BASE_AUTO_ARENA(arena);
+    struct model_change change;
+    struct model_schema *next;
+    BASE_TRY(cat_log_get(cat, (*schema)->epoch + 1, &entry, err));
+    BASE_TRY(model_change_decode(&arena, base_buf_view(&entry), &change, err));
+    BASE_TRY(model_schema_apply(*schema, &change, &next, err));
+
+    model_schema_release(*schema);
+    *schema = next;
+    return BASE_OK;
+}
+
 int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct base_err *err)
 {
     struct base_buf value;
@@ -368,17 +419,40 @@ int cat_schema_load(struct cat_catalog *cat, struct model_schema **out, struct b
             rc = base_err_wrap(err, rc, "catalog: key schema");
     }
 
-    if (rc == BASE_OK && (*out)->epoch != last) {
+    base_buf_fini(&value);
+    BASE_TRY(rc);
+
+    while (rc == BASE_OK && (*out)->epoch < last)
+        rc = apply_next_entry(cat, out, err);
+    if ((*out)->epoch == last)
+        return BASE_OK;
+
+    if (rc != BASE_E_NOMEM && rc != BASE_E_IO && rc != BASE_E_VERSION)
         rc = base_err_set(
             err, BASE_E_CORRUPT,
             "catalog: key schema is at epoch %llu, but the metadata log is at epoch %llu",
             (unsigned long long)(*out)->epoch, (unsigned long long)last);
-        model_schema_release(*out);
-        *out = NULL;
-    }
-
-    base_buf_fini(&value);
+    model_schema_release(*out);
+    *out = NULL;
     return rc;
+}
+
+int cat_schema_store(struct cat_catalog *cat, const struct model_schema *schema,
+                     struct base_err *err)
+{
+    BASE_AUTO_BUF(stored, SCHEMA_LEN_MAX);
+    BASE_AUTO_BUF(encoded, SCHEMA_LEN_MAX);
+    uint64_t last;
+    if (schema->epoch % get_period(schema) == 0)
+        return BASE_OK;
+
+    BASE_TRY(read_last_epoch(cat, &last, err));
+    BASE_TRY(cat->ops->get(cat, key_schema, &stored, err));
+    BASE_TRY(base_err_explain(err, model_schema_encode(schema, &encoded), "catalog: schema"));
+    const struct cat_pair pair = {.key = key_schema, .value = base_buf_view(&encoded)};
+    return last != schema->epoch || base_slice_equal(pair.value, base_buf_view(&stored))
+               ? BASE_OK
+               : cat->ops->write(cat, &pair, 1, err);
 }
 
 /* Local state. */
@@ -421,15 +495,27 @@ static int export_pair(void *out, struct base_slice key, struct base_slice value
     return base_buf_put_bytes(out, value);
 }
 
+static int export_schema(struct cat_catalog *cat, struct base_buf *out, struct base_err *err)
+{
+    BASE_AUTO_BUF(encoded, SCHEMA_LEN_MAX);
+    struct model_schema *schema;
+    BASE_TRY(cat_schema_load(cat, &schema, err));
+    const int rc = model_schema_encode(schema, &encoded);
+    model_schema_release(schema);
+    return rc == BASE_OK ? export_pair(out, key_schema, base_buf_view(&encoded)) : rc;
+}
+
 int cat_export(struct cat_catalog *cat, struct base_buf *out, struct base_err *err)
 {
-    const struct base_slice prefixes[] = {key_identity, key_epoch, key_schema, key_ring,
+    const struct base_slice prefixes[] = {key_identity, key_epoch, key_ring,
                                           BASE_SLICE_LIT("local/")};
     uint8_t retained[16];
     uint64_t last;
     int rc = read_last_epoch(cat, &last, err);
     for (size_t i = 0; rc == BASE_OK && i < BASE_COUNT(prefixes); i++)
         rc = cat->ops->scan(cat, prefixes[i], export_pair, out, err);
+    if (rc == BASE_OK && last)
+        rc = export_schema(cat, out, err);
     if (rc == BASE_OK && last)
         rc = export_pair(out, key_retained,
                          encode_retained_range(retained, &(struct retained){last + 1, 0}));

@@ -76,8 +76,8 @@ struct cat_log_retention {
 };
 
 /* Appends entry `epoch` (1, 2, ...) to the metadata log; `change` is the encoded change that leads
- * to that epoch. The same transaction stores the resulting schema `after` and the resulting `ring`
- * (encoded members and tokens). An empty `ring`, as on a standalone node, is not stored. Returns
+ * to that epoch. The same transaction makes `after` the current schema, and stores the resulting
+ * `ring` (encoded members and tokens). An empty `ring`, as on a standalone node, is not stored. Returns
  * STALE unless `epoch` is the last epoch + 1. */
 BASE_MUST int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice change,
                              const struct model_schema *after, struct base_slice ring,
@@ -101,6 +101,10 @@ BASE_MUST int cat_log_get(struct cat_catalog *cat, uint64_t epoch, struct base_b
  * 0. */
 BASE_MUST int cat_schema_load(struct cat_catalog *cat, struct model_schema **out,
                               struct base_err *err);
+/* Stores the current schema whole if the catalog has it only as an older one and log entries. A
+ * node calls this when it stops, since an older release cannot load that form. */
+BASE_MUST int cat_schema_store(struct cat_catalog *cat, const struct model_schema *schema,
+                               struct base_err *err);
 
 /* Appends the most recently stored ring to `out`. Returns NOTFOUND if none has been stored. */
 BASE_MUST int cat_ring_load(struct cat_catalog *cat, struct base_buf *out, struct base_err *err);

@@ -1,15 +1,17 @@
-/* Schema validation and snapshot construction. Checks a draft and copies it into the new snapshot's
- * arena.
+/* Schema validation and snapshot construction. Checks what a change has made new in a draft, and
+ * copies it into a layer on top of the previous snapshot's. When the layers have doubled in size,
+ * the whole draft is copied instead, which frees the definitions that were replaced.
  *
  * Snapshots from changes and from decoded bytes are both built here, so the invariants are checked
  * in one place. Scalar types and the rules for key types come from model/type/type.h.
  *
  * 1. Names are valid, and every array is strictly sorted (key columns by position).
  * 2. Column ids are unique among a table's live and dropped columns, and below next_column_id.
- * 3. Each user type is one object per keyspace, plus one frozen variant. Types form an acyclic
+ * 3. Each user type is one object per keyspace and layer, plus one frozen variant. Types form an acyclic
  *    graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
  *    bounded however they are nested. */
 #include "base/container/compare.h"
+#include "model/schema/change.h"
 #include "model/schema/legacy.h"
 #include "model/schema/mask.h"
 #include "model/schema/schema_private.h"
@@ -32,8 +34,13 @@ struct udt {
 };
 
 struct build {
-    struct base_arena *arena;
+    struct model_schema *schema;
+    struct base_arena *arena;          /* of the snapshot's layer */
+    const struct model_schema *base;   /* the snapshot below that layer, or NULL */
+    const struct model_change *change; /* since `base` */
+    const struct model_table **by_id;  /* schema->tables_by_id, if there is a base */
     const struct model_keyspace *from; /* the keyspace being copied */
+    const struct model_keyspace *old;  /* its version in `base` if that may be shared, or NULL */
     struct udt *udts;                  /* parallel to from->types; allocated in scratch */
     struct base_arena scratch;
     struct base_err *err;
@@ -68,6 +75,12 @@ static void *alloc_array(struct build *b, size_t count, size_t size)
 {
     /* The counts come from existing arrays, so the product cannot overflow. The size is never 0. */
     return base_arena_zalloc(b->arena, count ? count * size : size);
+}
+
+/* Allocates an array that no later snapshot shares. */
+static void *alloc_own_array(struct build *b, size_t count, size_t size)
+{
+    return base_arena_alloc(&b->schema->arena, count ? count * size : size);
 }
 
 static int copy_options(struct build *b, const struct model_options *from, struct model_options *to)
@@ -302,11 +315,17 @@ static int check_fields(struct build *b, const struct model_user_type *user)
     return check_unique(b, names, type->param_count, "duplicate field ", "");
 }
 
+static bool is_shared_type(const struct build *b, const struct model_user_type *user)
+{
+    return b->old &&
+           (b->change->kind != MODEL_CHANGE_TYPE_CREATE || user->type != b->change->type_new);
+}
+
 /* Validates and copies the keyspace's user types. */
 static int build_types(struct build *b, const struct model_keyspace *from,
                        struct model_keyspace *to)
 {
-    struct model_user_type *types = alloc_array(b, from->type_count, sizeof *types);
+    struct model_user_type *types = alloc_own_array(b, from->type_count, sizeof *types);
     b->udts =
         base_arena_zalloc(&b->scratch, (from->type_count ? from->type_count : 1) * sizeof *b->udts);
     if (!types || !b->udts)
@@ -316,6 +335,8 @@ static int build_types(struct build *b, const struct model_keyspace *from,
     for (size_t i = 0; i < from->type_count; i++) {
         const struct model_user_type *user = &from->types[i];
         int rc = BASE_OK;
+        if (is_shared_type(b, user))
+            continue;
         if (user->name.len == 0 || user->name.len > MODEL_COLUMN_NAME_LEN_MAX ||
             !base_slice_equal(user->keyspace, from->name) ||
             (i && base_slice_compare(from->types[i - 1].name, user->name) >= 0))
@@ -329,6 +350,9 @@ static int build_types(struct build *b, const struct model_keyspace *from,
 
     for (size_t i = 0; i < from->type_count; i++) {
         struct type_size type_size;
+        types[i] = from->types[i];
+        if (is_shared_type(b, &types[i]))
+            continue;
         int rc = copy_udt(b, i, mode_plain, &types[i].type, &type_size);
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "type %.*s", BASE_SLICE_ARG(from->types[i].name));
@@ -644,45 +668,112 @@ static int check_index_names(struct build *b, const struct model_keyspace *keysp
     return check_unique(b, names, count, "Index '", "' already exists");
 }
 
-static int build_keyspace(struct build *b, const struct model_keyspace *from,
-                          struct model_keyspace *to, size_t *view_count)
+/* Adds a new table to b->by_id, in place of its old version if there is one. */
+static void put_by_id(struct build *b, const struct model_table *table)
 {
-    if (!model_short_name_valid(from->name))
-        return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
-                            BASE_SLICE_ARG(from->name));
+    size_t *count = &b->schema->table_count, low = 0;
+    for (size_t high = *count; low < high;) {
+        const size_t mid = low + (high - low) / 2;
+        if (memcmp(&b->by_id[mid]->id, &table->id, sizeof table->id) < 0)
+            low = mid + 1;
+        else
+            high = mid;
+    }
 
-    b->from = from;
-    *to = *from;
-    int rc = copy_slice(b, from->name, &to->name);
-    if (rc == BASE_OK)
-        rc = copy_options(b, &from->replication, &to->replication);
-    if (rc == BASE_OK)
-        rc = own_annotation(b, &to->annotation);
-    if (rc == BASE_OK)
-        rc = build_types(b, from, to);
-    if (rc != BASE_OK)
-        return base_err_wrap(b->err, rc, "keyspace %.*s", BASE_SLICE_ARG(from->name));
+    if (low == *count || !base_uuid_equal(b->by_id[low]->id, table->id)) {
+        BASE_ASSERT(*count <= b->base->table_count); /* a change creates at most one table */
+        memmove(b->by_id + low + 1, b->by_id + low, ((*count)++ - low) * sizeof *b->by_id);
+    }
+    b->by_id[low] = table;
+}
 
-    const struct model_table **tables = alloc_array(b, from->table_count, sizeof *tables);
-    struct model_table *copies = alloc_array(b, from->table_count, sizeof *copies);
-    if (!tables || !copies)
+/* Returns true if b->old has this very table. Calls must be in the order of names, and share *at. */
+static bool is_shared_table(const struct build *b, const struct model_table *table, size_t *at)
+{
+    for (; b->old && *at < b->old->table_count; ++*at) {
+        if (b->old->tables[*at] == table) {
+            ++*at;
+            return true;
+        }
+        if (base_slice_compare(b->old->tables[*at]->name, table->name) > 0)
+            break;
+    }
+    return false;
+}
+
+static int build_tables(struct build *b, const struct model_keyspace *from,
+                        struct model_keyspace *to)
+{
+    const struct model_table **tables = alloc_own_array(b, from->table_count, sizeof *tables);
+    size_t old_at = 0, view_count = 0, index_count = 0;
+    if (!tables)
         return no_memory(b);
+    to->tables = tables;
+
     for (size_t i = 0; i < from->table_count; i++) {
-        const struct model_table *table = from->tables[i];
+        const struct model_table *table = tables[i] = from->tables[i];
+        view_count += table->view != NULL;
+        if (is_shared_table(b, table, &old_at))
+            continue;
         if (i && base_slice_compare(from->tables[i - 1]->name, table->name) >= 0)
             return base_err_set(b->err, BASE_E_INVALID,
                                 "table %.*s.%.*s is duplicated or out of order",
                                 BASE_SLICE_ARG(from->name), BASE_SLICE_ARG(table->name));
-        tables[i] = &copies[i];
-        rc = build_table(b, table, &copies[i]);
+
+        struct model_table *copy = base_arena_alloc(b->arena, sizeof *copy);
+        const int rc = copy ? build_table(b, table, copy) : no_memory(b);
         if (rc != BASE_OK)
             return base_err_wrap(b->err, rc, "table %.*s.%.*s", BASE_SLICE_ARG(table->keyspace),
                                  BASE_SLICE_ARG(table->name));
+        tables[i] = copy;
+        index_count += copy->index_count;
+        if (b->base)
+            put_by_id(b, copy);
     }
 
-    to->tables = tables;
-    BASE_TRY(modeli_views_attach(b->arena, to, view_count, b->err));
-    return check_index_names(b, to);
+    for (size_t i = 0; view_count && i < from->table_count; i++)
+        if (tables[i] != from->tables[i])
+            BASE_TRY(modeli_views_attach(b->arena, to, (struct model_table *)(uintptr_t)tables[i],
+                                         b->err));
+    b->schema->view_count += view_count;
+    return index_count ? check_index_names(b, to) : BASE_OK;
+}
+
+static int build_keyspace(struct build *b, const struct model_keyspace *from,
+                          struct model_keyspace *to)
+{
+    int rc = BASE_OK;
+    b->from = from;
+    *to = *from;
+
+    if (!b->old) {
+        if (!model_short_name_valid(from->name))
+            return base_err_set(b->err, BASE_E_INVALID, "invalid keyspace name %.*s",
+                                BASE_SLICE_ARG(from->name));
+        rc = copy_slice(b, from->name, &to->name);
+        if (rc == BASE_OK)
+            rc = copy_options(b, &from->replication, &to->replication);
+        if (rc == BASE_OK)
+            rc = own_annotation(b, &to->annotation);
+    }
+
+    if (rc == BASE_OK)
+        rc = build_types(b, from, to);
+    if (rc != BASE_OK)
+        return base_err_wrap(b->err, rc, "keyspace %.*s", BASE_SLICE_ARG(from->name));
+    return build_tables(b, from, to);
+}
+
+/* Sets b->old for a keyspace of the draft. A change of the keyspace itself or of one of its types
+ * may affect all its tables. */
+static void find_old_keyspace(struct build *b, const struct model_keyspace *from)
+{
+    const enum model_change_kind kind = b->base ? b->change->kind : MODEL_CHANGE_TOPOLOGY;
+    const bool is_renewed = kind == MODEL_CHANGE_KEYSPACE_CREATE ||
+                            kind == MODEL_CHANGE_KEYSPACE_ALTER || kind == MODEL_CHANGE_TYPE_ALTER;
+    b->old = !b->base || (is_renewed && base_slice_equal(from->name, b->change->keyspace))
+                 ? NULL
+                 : model_schema_keyspace(b->base, from->name);
 }
 
 static int compare_table_ids(const void *a, const void *b)
@@ -698,8 +789,10 @@ static int build_table_ids(struct build *b, struct model_schema *schema)
     size_t count = 0, n = 0;
     for (size_t i = 0; i < schema->keyspace_count; i++)
         count += schema->keyspaces[i].table_count;
+    if (b->base && schema->table_count == count) /* no new table has taken the id of another */
+        return BASE_OK;
 
-    const struct model_table **tables = alloc_array(b, count, sizeof *tables);
+    const struct model_table **tables = alloc_own_array(b, count, sizeof *tables);
     if (!tables)
         return no_memory(b);
     for (size_t i = 0; i < schema->keyspace_count; i++)
@@ -719,37 +812,74 @@ static int build_table_ids(struct build *b, struct model_schema *schema)
     return BASE_OK;
 }
 
+/* Gives the snapshot its layer. If that lies on the layers of draft->base, it also takes the tables
+ * that the change has not dropped. */
+static int begin_layer(struct build *b, const struct modeli_draft *draft)
+{
+    struct modeli_layer *below = draft->base ? draft->base->layer : NULL;
+    struct modeli_layer *layer = b->schema->layer = calloc(1, sizeof *layer);
+    if (!layer)
+        return no_memory(b);
+    layer->refs = 1;
+    b->arena = &layer->arena;
+    if (!below || below->total_bytes > 2 * below->bottom_bytes)
+        return BASE_OK;
+
+    layer->below = modeli_layer_acquire(below);
+    const struct model_change *change = b->change = draft->change;
+    b->base = draft->base;
+    b->schema->tables_by_id = b->by_id =
+        alloc_own_array(b, b->base->table_count + 1, sizeof *b->by_id);
+    if (!b->by_id)
+        return no_memory(b);
+
+    for (size_t i = 0; i < b->base->table_count; i++) {
+        const struct model_table *table = b->base->tables_by_id[i];
+        if (!(change->kind == MODEL_CHANGE_TABLE_DROP &&
+              base_uuid_equal(table->id, change->table_id)) &&
+            !(change->kind == MODEL_CHANGE_KEYSPACE_DROP &&
+              base_slice_equal(table->keyspace, change->keyspace)))
+            b->by_id[b->schema->table_count++] = table;
+    }
+    return BASE_OK;
+}
+
+static int build_schema(struct build *b, const struct modeli_draft *draft)
+{
+    struct model_schema *schema = b->schema;
+    struct model_keyspace *keyspaces = alloc_own_array(b, draft->keyspace_count, sizeof *keyspaces);
+    if (!keyspaces)
+        return no_memory(b);
+    schema->epoch = draft->epoch;
+    schema->keyspaces = keyspaces;
+    schema->keyspace_count = draft->keyspace_count;
+    BASE_TRY(begin_layer(b, draft));
+
+    for (size_t i = 0; i < draft->keyspace_count; i++) {
+        const struct model_keyspace *from = &draft->keyspaces[i];
+        if (i && base_slice_compare(draft->keyspaces[i - 1].name, from->name) >= 0)
+            return base_err_set(b->err, BASE_E_INVALID,
+                                "keyspace %.*s is duplicated or out of order",
+                                BASE_SLICE_ARG(from->name));
+        find_old_keyspace(b, from);
+        BASE_TRY(build_keyspace(b, from, &keyspaces[i]));
+    }
+
+    struct modeli_layer *layer = schema->layer;
+    const size_t bytes = sizeof *layer + layer->arena.size_bytes;
+    layer->total_bytes = bytes + (layer->below ? layer->below->total_bytes : 0);
+    layer->bottom_bytes = layer->below ? layer->below->bottom_bytes : bytes;
+    return build_table_ids(b, schema);
+}
+
 int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **out,
                         struct base_err *err)
 {
-    *out = NULL;
-    struct model_schema *schema = model_schema_new();
-    if (!schema)
-        return base_err_no_memory(err, "schema");
-
-    struct build b = {.arena = &schema->arena, .err = err};
-    base_arena_init(&b.scratch);
-    schema->epoch = draft->epoch;
-    struct model_keyspace *keyspaces = alloc_array(&b, draft->keyspace_count, sizeof *keyspaces);
-    schema->keyspaces = keyspaces;
-    schema->keyspace_count = draft->keyspace_count;
-
-    int rc = keyspaces ? BASE_OK : no_memory(&b);
-    for (size_t i = 0; rc == BASE_OK && i < draft->keyspace_count; i++) {
-        const struct model_keyspace *from = &draft->keyspaces[i];
-        if (i && base_slice_compare(draft->keyspaces[i - 1].name, from->name) >= 0)
-            rc = base_err_set(err, BASE_E_INVALID, "keyspace %.*s is duplicated or out of order",
-                              BASE_SLICE_ARG(from->name));
-        else
-            rc = build_keyspace(&b, from, &keyspaces[i], &schema->view_count);
-    }
-    if (rc == BASE_OK)
-        rc = build_table_ids(&b, schema);
-
+    struct build b = {.schema = model_schema_new(), .err = err};
+    const int rc = b.schema ? build_schema(&b, draft) : no_memory(&b);
     base_arena_fini(&b.scratch);
     if (rc != BASE_OK)
-        model_schema_release(schema);
-    else
-        *out = schema;
+        model_schema_release(b.schema);
+    *out = rc == BASE_OK ? b.schema : NULL;
     return rc;
 }

@@ -238,8 +238,13 @@ static int check_table_altered(struct apply *a, const struct model_table *from,
             message = "cannot remove the record of a dropped column";
 
     /* Every old column must either be unchanged or be recorded as dropped. */
-    for (size_t i = 0; !message && i < from->column_count; i++) {
-        const struct model_column *x = &from->columns[i], *y = model_table_column_by_id(to, x->id);
+    for (size_t i = 0, next = 0; !message && i < from->column_count; i++) {
+        /* `to` has no index yet, but most columns follow the same column as before. */
+        const struct model_column *x = &from->columns[i],
+                                  *y = next < to->column_count && to->columns[next].id == x->id
+                                           ? &to->columns[next]
+                                           : model_table_column_by_id(to, x->id);
+        next = y ? (size_t)(y - to->columns) + 1 : next;
         if (!y && from->view_count)
             message = "cannot drop a column from a table that has materialized views";
         else if (!y && (x->kind == MODEL_COLUMN_STATIC || x->kind == MODEL_COLUMN_REGULAR))
@@ -365,6 +370,22 @@ static int move_renamed_table(struct apply *a, size_t *at, bool *found)
     return BASE_OK;
 }
 
+/* Replaces the base table of `view` by a copy, so that it is linked to its views again. */
+static int renew_base_table(struct apply *a, const struct model_view *view,
+                            const struct model_table **tables)
+{
+    for (size_t i = 0; view && i < a->keyspace->table_count; i++) {
+        if (!base_uuid_equal(tables[i]->id, view->table_id))
+            continue;
+        struct model_table *copy = base_arena_alloc(&a->scratch, sizeof *copy);
+        if (!copy)
+            return no_memory(a);
+        *copy = *tables[i];
+        tables[i] = copy;
+    }
+    return BASE_OK;
+}
+
 static int apply_table(struct apply *a)
 {
     const struct model_change *c = a->change;
@@ -388,6 +409,7 @@ static int apply_table(struct apply *a)
 
     if (create)
         tables[at] = c->table_new;
+    BASE_TRY(renew_base_table(a, (create ? c->table_new : old)->view, tables));
     if (create || drop)
         return BASE_OK;
     BASE_TRY(make_updated_table(a, old, &tables[at]));
@@ -467,7 +489,8 @@ int model_schema_apply(const struct model_schema *schema, const struct model_cha
     }
 
     if (rc == BASE_OK) {
-        struct modeli_draft draft = {schema->epoch + 1, a.keyspaces, a.keyspace_count};
+        struct modeli_draft draft = {schema->epoch + 1, a.keyspaces, a.keyspace_count,
+                                     a.has_parts ? NULL : schema, change};
         rc = modeli_schema_build(&draft, out, err);
     }
 

@@ -24,6 +24,23 @@ struct model_schema *model_schema_acquire(struct model_schema *schema)
     return schema;
 }
 
+struct modeli_layer *modeli_layer_acquire(struct modeli_layer *layer)
+{
+    if (layer)
+        __atomic_fetch_add(&layer->refs, 1, __ATOMIC_RELAXED);
+    return layer;
+}
+
+static void release_layer(struct modeli_layer *layer)
+{
+    while (layer && __atomic_sub_fetch(&layer->refs, 1, __ATOMIC_ACQ_REL) == 0) {
+        struct modeli_layer *below = layer->below;
+        base_arena_fini(&layer->arena);
+        free(layer);
+        layer = below;
+    }
+}
+
 void model_schema_release(struct model_schema *schema)
 {
     if (!schema)
@@ -31,9 +48,65 @@ void model_schema_release(struct model_schema *schema)
     int before = __atomic_fetch_sub(&schema->refs, 1, __ATOMIC_ACQ_REL);
     BASE_ASSERT(before > 0);
     if (before == 1) {
+        release_layer(schema->layer);
         base_arena_fini(&schema->arena);
         free(schema);
     }
+}
+
+static int compare_ids(const struct model_table *a, const struct model_table *b)
+{
+    return memcmp(a->id.bytes, b->id.bytes, sizeof a->id.bytes);
+}
+
+struct model_schema *model_schema_extract(const struct model_schema *schema,
+                                          const struct model_table *table)
+{
+    struct model_schema *part = model_schema_new();
+    struct {
+        struct model_keyspace keyspace;
+        const struct model_table *by_name[2], *by_id[2];
+    } *arrays = part ? base_arena_alloc(&part->arena, sizeof *arrays) : NULL;
+    if (!arrays) {
+        model_schema_release(part);
+        return NULL;
+    }
+
+    const struct model_table *base =
+        table->view ? model_schema_table_by_id(schema, table->view->table_id) : table;
+    const bool is_later_name = base_slice_compare(table->name, base->name) > 0,
+               is_later_id = compare_ids(table, base) > 0;
+    arrays->by_name[is_later_name] = arrays->by_id[is_later_id] = table;
+    arrays->by_name[!is_later_name] = arrays->by_id[!is_later_id] = base;
+    arrays->keyspace = *model_schema_keyspace(schema, table->keyspace);
+    arrays->keyspace.tables = arrays->by_name;
+    arrays->keyspace.type_count = 0;
+
+    part->layer = modeli_layer_acquire(schema->layer);
+    part->epoch = schema->epoch;
+    part->keyspaces = &arrays->keyspace;
+    part->keyspace_count = 1;
+    part->tables_by_id = arrays->by_id;
+    part->view_count = table != base;
+    part->table_count = arrays->keyspace.table_count = 1 + part->view_count;
+    return part;
+}
+
+const struct model_table *model_schema_next_unshared(const struct model_schema *schema,
+                                                     const struct model_schema *other,
+                                                     struct model_schema_position *position)
+{
+    const struct model_table *const *others = other->tables_by_id;
+    while (position->own < schema->table_count) {
+        const struct model_table *table = schema->tables_by_id[position->own++];
+        while (position->other < other->table_count && others[position->other] != table &&
+               compare_ids(others[position->other], table) <= 0)
+            position->other++;
+        if (position->other == other->table_count || others[position->other] != table)
+            return table;
+        position->other++;
+    }
+    return NULL;
 }
 
 static bool is_valid_name(struct base_slice name, size_t len_max)

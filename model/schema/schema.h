@@ -5,7 +5,8 @@
  * change.h turns each into a new snapshot.
  *
  * Names are exact, unquoted and case-sensitive; the CQL layer folds the case of unquoted
- * identifiers first. Everything that a snapshot points to is allocated in its arena. */
+ * identifiers first. Everything that a snapshot points to lives at least as long as it does. A
+ * snapshot may share the tables that a change has left alone with the one before it. */
 #ifndef MODEL_SCHEMA_SCHEMA_H
 #define MODEL_SCHEMA_SCHEMA_H
 
@@ -33,7 +34,8 @@ struct model_keyspace {
 };
 
 struct model_schema {
-    struct base_arena arena;
+    struct base_arena arena;    /* holds the arrays of keyspaces and of table pointers */
+    struct modeli_layer *layer; /* holds the definitions; may be NULL */
     uint64_t epoch;
     const struct model_keyspace *keyspaces; /* sorted by name */
     size_t keyspace_count;
@@ -49,6 +51,12 @@ struct model_schema *model_schema_new(void);
 struct model_schema *model_schema_acquire(struct model_schema *schema);
 void model_schema_release(struct model_schema *schema);
 
+/* Returns a snapshot of the same epoch that lists only `table`, its base table if it is a view, and
+ * their keyspace without its types. It is for a holder that may outlive many changes, and whose
+ * memory should not depend on the number of tables. Returns NULL if out of memory. */
+struct model_schema *model_schema_extract(const struct model_schema *schema,
+                                          const struct model_table *table);
+
 /* Returns true for the keyspaces in which the cluster records its own activity (system_traces,
  * system_distributed). Losing their data does not block streaming or membership changes. */
 bool model_keyspace_is_diagnostic(struct base_slice name);
@@ -60,6 +68,14 @@ const struct model_table *model_schema_table(const struct model_schema *schema,
                                              struct base_slice keyspace, struct base_slice name);
 const struct model_table *model_schema_table_by_id(const struct model_schema *schema,
                                                    struct base_uuid id);
+/* Iterates over the tables of `schema` that `other` does not share, which include all that it lacks
+ * or defines differently. Zero *position before the first call. Returns NULL at the end. */
+struct model_schema_position {
+    size_t own, other;
+};
+const struct model_table *model_schema_next_unshared(const struct model_schema *schema,
+                                                     const struct model_schema *other,
+                                                     struct model_schema_position *position);
 /* Returns whether any table has a truncated_epoch above `epoch`. */
 bool model_schema_truncated_since(const struct model_schema *schema, uint64_t epoch);
 const struct model_user_type *model_schema_type(const struct model_schema *schema,

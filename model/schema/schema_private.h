@@ -4,16 +4,30 @@
 
 #include "model/schema/schema.h"
 
+/* The definitions that one snapshot has built. It also uses those of the layers below, some of
+ * which it may have replaced. A layer is immutable once its snapshot is. */
+struct modeli_layer {
+    struct base_arena arena;
+    struct modeli_layer *below;       /* holds a reference; NULL in the bottom layer */
+    size_t total_bytes, bottom_bytes; /* of this and all lower layers; of the bottom one */
+    int refs;                         /* atomic */
+};
+struct modeli_layer *modeli_layer_acquire(struct modeli_layer *layer); /* accepts NULL */
+
 /* The unvalidated contents of a new snapshot. A draft is shallow: it may point into an older
  * snapshot, a change or decoded data. */
 struct modeli_draft {
     uint64_t epoch;
     const struct model_keyspace *keyspaces;
     size_t keyspace_count;
+    /* If `base` is not NULL, the draft is that snapshot after `change`, which has no parts. Each
+     * table that the draft points to in `base` is unchanged, and so are its views. */
+    const struct model_schema *base;
+    const struct model_change *change;
 };
 
-/* Validates the draft and deep-copies it into a new snapshot with one reference. User types are
- * resolved by name within their keyspace. In the types of dropped columns they become tuples, so
+/* Validates what is new in the draft, and copies it into a snapshot with one reference. User types
+ * are resolved by name within their keyspace. In the types of dropped columns they become tuples, so
  * that the user type can be dropped later. Returns INVALID, LIMIT or NOMEM on failure. */
 BASE_MUST int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **out,
                                   struct base_err *err);
@@ -43,10 +57,10 @@ const char *modeli_indexes_validate_alter(const struct model_table *from,
 BASE_MUST int modeli_checks_compile(struct base_arena *arena, struct model_table *table,
                                     struct base_err *err);
 
-/* Validates the views of a built keyspace, links each base table to its views, and adds their
- * number to *view_count. Returns INVALID or NOMEM on failure. */
+/* Validates a new table of a built keyspace if it is a view, and otherwise links it to its views.
+ * Returns INVALID or NOMEM on failure. */
 BASE_MUST int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *keyspace,
-                                  size_t *view_count, struct base_err *err);
+                                  struct model_table *table, struct base_err *err);
 /* Sets *out to the view `old` updated for its altered base table `table`: columns are renamed, and
  * a SELECT * view gains the new columns. Returns NOMEM on failure. */
 BASE_MUST int modeli_view_update_from_base(struct base_arena *arena, const struct model_table *old,

@@ -138,28 +138,17 @@ static int attach_views(struct base_arena *arena, const struct model_keyspace *k
 }
 
 int modeli_views_attach(struct base_arena *arena, const struct model_keyspace *keyspace,
-                        size_t *view_count, struct base_err *err)
+                        struct model_table *table, struct base_err *err)
 {
-    size_t count = 0;
+    if (!table->view)
+        return attach_views(arena, keyspace, table) == BASE_OK ? BASE_OK
+                                                               : base_err_no_memory(err, "schema");
 
-    for (size_t i = 0; i < keyspace->table_count; i++) {
-        const struct model_table *view = keyspace->tables[i];
-        if (!view->view)
-            continue;
-        const char *message = validate_view(view, find_table(keyspace, view->view->table_id));
-        if (message)
-            return base_err_set(err, BASE_E_INVALID, "materialized view %.*s.%.*s: %s",
-                                BASE_SLICE_ARG(view->keyspace), BASE_SLICE_ARG(view->name),
-                                message);
-        count++;
-    }
-
-    for (size_t i = 0; count && i < keyspace->table_count; i++)
-        if (attach_views(arena, keyspace, (struct model_table *)(uintptr_t)keyspace->tables[i]) !=
-            BASE_OK)
-            return base_err_no_memory(err, "schema");
-    *view_count += count;
-    return BASE_OK;
+    const char *message = validate_view(table, find_table(keyspace, table->view->table_id));
+    return message
+               ? base_err_set(err, BASE_E_INVALID, "materialized view %.*s.%.*s: %s",
+                              BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name), message)
+               : BASE_OK;
 }
 
 /* Inserts `column` into columns[from, count), which is sorted by name. */

@@ -863,7 +863,7 @@ static int open_repl(struct node_cluster *cluster, struct base_err *err)
     const struct repl_ports ports = make_repl_ports(cluster);
     if (rc == BASE_OK && !node->coordinator_only)
         nodei_update_owned_ranges(node->store, &node->identity.host_id, initial->schema,
-                                  initial->ring);
+                                  initial->ring, NULL);
     if (rc == BASE_OK)
         rc = repl_open(&config, &ports, initial, &cluster->repl, err);
     if (rc == BASE_OK && !node->coordinator_only)

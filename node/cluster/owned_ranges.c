@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "lsm/lsm.h"
+#include "model/schema/change.h"
 #include "model/schema/tombstone_gc.h"
 #include "node/cluster/owned_ranges.h"
 #include "ring/members.h"
@@ -71,12 +72,27 @@ static void update_keyspace_ranges(struct lsm_store *store, struct base_uuid hos
  * past and none is moving now. The ring's `placement_epoch` is the last epoch at which a member
  * gained or lost a range. */
 void nodei_update_owned_ranges(struct lsm_store *store, const struct base_uuid *host_id,
-                               const struct model_schema *schema, struct ring_state *ring)
+                               const struct model_schema *schema, struct ring_state *ring,
+                               const struct model_change *change)
 {
     if (ring_member_find(ring, *host_id) < 0)
         return; /* a node that is not a member (yet) drops nothing */
+
+    /* Creating, altering or dropping a table or a type affects the ranges of no other table. */
+    if (change && change->kind >= MODEL_CHANGE_TYPE_CREATE &&
+        change->kind <= MODEL_CHANGE_TABLE_DROP) {
+        const struct model_table *table =
+            model_schema_table(schema, change->keyspace, change->name);
+        struct model_keyspace part = *model_schema_keyspace(schema, change->keyspace);
+        part.tables = &table;
+        part.table_count = table != NULL;
+        update_keyspace_ranges(store, *host_id, &part, ring);
+        return;
+    }
+
     for (size_t i = 0; i < schema->keyspace_count; i++)
-        update_keyspace_ranges(store, *host_id, &schema->keyspaces[i], ring);
+        if (schema->keyspaces[i].table_count)
+            update_keyspace_ranges(store, *host_id, &schema->keyspaces[i], ring);
     if (ring->moves_count == 0 && ring->placement_epoch)
         lsm_schedule_cleanup(store);
 }

@@ -459,7 +459,8 @@ static void run_meta_op(struct nodei_worker *worker, struct repl_meta_op *op)
         if (op->rc == BASE_OK) {
             node_enter_store(worker->writer.session);
             nodei_update_owned_ranges(node->store, &node->identity.host_id, op->schema_after,
-                                      op->ring_after);
+                                      op->ring_after,
+                                      op->kind == REPL_META_APPEND ? op->change : NULL);
             node_leave_store(worker->writer.session);
         }
         break;

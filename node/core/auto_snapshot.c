@@ -29,8 +29,9 @@ static int save_tables(struct node *node, const struct model_schema *after, stru
     const struct model_schema *before = node->schema;
     const struct model_table **tables = NULL;
     size_t count = 0;
-    for (size_t i = 0; i < before->table_count; i++) {
-        const struct model_table *table = before->tables_by_id[i];
+    struct model_schema_position at = {0};
+    for (const struct model_table *table;
+         (table = model_schema_next_unshared(before, after, &at));) {
         if (!needs_snapshot(table, after))
             continue;
         if (!tables && !(tables = calloc(before->table_count, sizeof(struct model_table *))))
@@ -84,7 +85,8 @@ void nodei_auto_snapshot_end(struct node *node, const struct model_schema *befor
                              const struct model_schema *after)
 {
     BASE_ASSERT_LOCKED(&node->ddl_mutex);
-    for (size_t i = 0; node->settings.auto_snapshot && i < before->table_count; i++)
-        if (needs_snapshot(before->tables_by_id[i], after))
-            set_write_error(node, before->tables_by_id[i], BASE_OK);
+    struct model_schema_position at = {0};
+    for (const struct model_table *table; (table = model_schema_next_unshared(before, after, &at));)
+        if (node->settings.auto_snapshot && needs_snapshot(table, after))
+            set_write_error(node, table, BASE_OK);
 }

@@ -561,8 +561,9 @@ static int alter_indexed_tables(struct node *node, const struct model_schema *af
 static int alter_view_base_tables(struct node *node, const struct model_schema *before,
                                   const struct model_schema *after, struct base_err *err)
 {
-    for (size_t i = 0; i < after->table_count; i++) {
-        const struct model_table *table = after->tables_by_id[i];
+    struct model_schema_position at = {0};
+    for (const struct model_table *table;
+         (table = model_schema_next_unshared(after, before, &at));) {
         const struct model_table *old = model_schema_table_by_id(before, table->id);
         if (old && (old->view_count == 0) != (table->view_count == 0))
             BASE_TRY(alter_in_store(node, table, err));
@@ -589,8 +590,9 @@ static int alter_replacing_tables(struct node *node, const struct model_change *
 static void announce_removals(struct node *node, const struct model_schema *before,
                               const struct model_schema *after)
 {
-    for (size_t i = 0; i < after->table_count; i++) {
-        const struct model_table *table = after->tables_by_id[i];
+    struct model_schema_position at = {0};
+    for (const struct model_table *table;
+         (table = model_schema_next_unshared(after, before, &at));) {
         const struct model_table *old = model_schema_table_by_id(before, table->id);
         struct lsm_table *stored =
             old && find_removal(old, table) ? lsm_table_find(node->store, table->id) : NULL;
@@ -624,18 +626,20 @@ static int apply_to_store(struct node *node, const struct model_change *change,
 static void drop_from_store(struct node *node, const struct model_schema *before,
                             const struct model_schema *after)
 {
-    for (size_t i = 0; i < before->table_count; i++)
-        if (!model_schema_table_by_id(after, before->tables_by_id[i]->id))
-            drop_table(node, before->tables_by_id[i]->id);
+    struct model_schema_position at = {0};
+    for (const struct model_table *table; (table = model_schema_next_unshared(before, after, &at));)
+        if (!model_schema_table_by_id(after, table->id))
+            drop_table(node, table->id);
 }
 
 /* Opens the tables that are new in `after`. After a failure the caller drops them again. */
 static int open_new_tables(struct node *node, const struct model_schema *before,
                            const struct model_schema *after, struct base_err *err)
 {
-    for (size_t i = 0; i < after->table_count; i++)
-        if (!model_schema_table_by_id(before, after->tables_by_id[i]->id))
-            BASE_TRY(open_table(node, after->tables_by_id[i], err));
+    struct model_schema_position at = {0};
+    for (const struct model_table *table; (table = model_schema_next_unshared(after, before, &at));)
+        if (!model_schema_table_by_id(before, table->id))
+            BASE_TRY(open_table(node, table, err));
     return BASE_OK;
 }
 
@@ -663,8 +667,9 @@ static int record_and_apply(struct node *node, const struct model_change *change
 
     const bool replaces = change->kind == MODEL_CHANGE_TABLES_REPLACE;
     bool drops = false;
-    for (size_t i = 0; i < before->table_count; i++)
-        drops |= !model_schema_table_by_id(after, before->tables_by_id[i]->id);
+    struct model_schema_position at = {0};
+    for (const struct model_table *table; (table = model_schema_next_unshared(before, after, &at));)
+        drops |= !model_schema_table_by_id(after, table->id);
     bool new_view = after->view_count > before->view_count;
 
     /* Only a standalone store renames tables, and no member may replay the log across a rename.
@@ -838,8 +843,9 @@ static int choose_write_error(const struct model_table *table, const struct mode
 static void update_write_errors(struct node *node, const struct model_schema *before,
                                 const struct model_schema *after, bool has_succeeded)
 {
-    for (size_t i = 0; i < before->table_count; i++) {
-        const struct model_table *table = before->tables_by_id[i];
+    struct model_schema_position at = {0};
+    for (const struct model_table *table;
+         (table = model_schema_next_unshared(before, after, &at));) {
         struct lsm_table *stored = lsm_table_find(node->store, table->id);
         const int rc = has_succeeded
                            ? get_lasting_write_error(model_schema_table_by_id(after, table->id))

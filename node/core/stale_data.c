@@ -262,8 +262,9 @@ bool nodei_was_truncated(const struct model_table *before, const struct model_ta
 void nodei_refuse_truncated_writes(struct lsm_store *store, const struct model_schema *before,
                                    const struct model_schema *after)
 {
-    for (size_t i = 0; i < after->table_count; i++) {
-        const struct model_table *table = after->tables_by_id[i];
+    struct model_schema_position at = {0};
+    for (const struct model_table *table;
+         (table = model_schema_next_unshared(after, before, &at));) {
         const struct model_table *old = model_schema_table_by_id(before, table->id);
         struct lsm_table *stored = lsm_table_find(store, table->id);
         /* The schema may show a truncation only by its time, without its epoch. The first epoch

@@ -288,7 +288,8 @@ void nodei_forget_dropped_views(struct node_cluster *cluster)
     for (size_t k = 0; old && k < old->keyspace_count; k++)
         for (size_t t = 0; t < old->keyspaces[k].table_count; t++) {
             const struct model_table *view = old->keyspaces[k].tables[t];
-            const struct model_table *heir = model_schema_table(now, view->keyspace, view->name);
+            const struct model_table *heir =
+                view->view ? model_schema_table(now, view->keyspace, view->name) : NULL;
             if (view->view && !(heir && heir->view))
                 delete_view_status(cluster, view);
         }

@@ -186,7 +186,8 @@ static int discard_before_change(struct cluster_node *node, const struct model_s
 }
 
 int cluster_follow_ring(struct cluster_node *node, const struct model_schema *schema,
-                        struct ring_state *before, struct ring_state *after, struct base_err *err)
+                        const struct model_change *entry, struct ring_state *before,
+                        struct ring_state *after, struct base_err *err)
 {
     const struct nodei_ring_change change = {.store = node->store,
                                              .log = cluster_node_log(node),
@@ -203,7 +204,7 @@ int cluster_follow_ring(struct cluster_node *node, const struct model_schema *sc
         rc = nodei_changes_note_schema(node->store, schema, err);
     if (rc != BASE_OK)
         return rc;
-    nodei_update_owned_ranges(node->store, &node->host_id, schema, after);
+    nodei_update_owned_ranges(node->store, &node->host_id, schema, after, entry);
     for (size_t i = 0; i < schema->table_count; i++) {
         struct lsm_table *table = lsm_table_find(node->store, schema->tables_by_id[i]->id);
         if (table && node->world->options.canary == CLUSTER_CANARY_PURGE)
@@ -598,7 +599,9 @@ static int meta_append(struct cluster_node *node, struct repl_meta_op *op)
     if (rc == BASE_OK)
         rc = drop_dropped(node, op, before, &op->err);
     if (rc == BASE_OK)
-        rc = cluster_follow_ring(node, op->schema_after, op->ring_before, op->ring_after, &op->err);
+        rc = cluster_follow_ring(node, op->schema_after,
+                                 op->kind == REPL_META_APPEND ? op->change : NULL, op->ring_before,
+                                 op->ring_after, &op->err);
     model_schema_release(before);
     return rc;
 }
@@ -643,7 +646,9 @@ static int meta_install(struct cluster_node *node, struct repl_meta_op *op)
     if (rc == BASE_OK)
         rc = drop_dropped(node, op, before, &op->err);
     if (rc == BASE_OK)
-        rc = cluster_follow_ring(node, op->schema_after, op->ring_before, op->ring_after, &op->err);
+        rc = cluster_follow_ring(node, op->schema_after,
+                                 op->kind == REPL_META_APPEND ? op->change : NULL, op->ring_before,
+                                 op->ring_after, &op->err);
     model_schema_release(before);
     node->world->installs++;
     return rc;

@@ -509,7 +509,7 @@ static int open_process(struct cluster_node *node, struct base_err *err)
         if (rc == BASE_OK)
             rc = cluster_store_open(node, initial.schema, err);
         if (rc == BASE_OK)
-            rc = cluster_follow_ring(node, initial.schema, NULL, initial.ring, err);
+            rc = cluster_follow_ring(node, initial.schema, NULL, NULL, initial.ring, err);
     }
     if (node->world->options.canary != CLUSTER_CANARY_NO_PROMISE)
         initial.acceptor = base_buf_view(&acceptor);

@@ -316,8 +316,10 @@ static int bind_table(struct vtabi_table *table, bool is_planning, struct base_e
         return found ? base_err_no_memory(err, NULL) : explain_missing(table, rc, err);
     }
 
-    binding->schema = schema;
-    rc = vtabi_check_declared_columns(table, found, err);
+    binding->schema = model_schema_extract(schema, found);
+    model_schema_release(schema);
+    rc = binding->schema ? vtabi_check_declared_columns(table, found, err)
+                         : base_err_no_memory(err, NULL);
     if (rc == BASE_OK)
         rc = binding_fill(binding, table, err);
     if (rc == BASE_OK && old && !base_uuid_equal(old->table->id, found->id))

@@ -821,12 +821,13 @@ static const struct model_column **sort_columns(struct vtabi_table *table,
     return sorted;
 }
 
-/* Returns the place of the column among the recorded ones, or -1. */
+/* Returns the place of the column among the recorded ones, or -1. It tries `likely` first. */
 static int find_recorded(const struct vtabi_shadow *recorded,
-                         const struct sql_declared_column *column)
+                         const struct sql_declared_column *column, int likely)
 {
     int by_name = -1;
-    for (int i = 0; i < recorded->count; i++) {
+    for (int n = 0; n < recorded->count && (by_name < 0 || column->key_position); n++) {
+        const int i = (likely + n) % recorded->count;
         if (column->key_position && column->key_position == recorded->columns[i].key_position)
             return i;
         if (!recorded->columns[i].key_position && !recorded->columns[i].is_replaced &&
@@ -847,7 +848,7 @@ static int order_as_recorded(struct vtabi_table *table, const struct vtabi_shado
         return BASE_E_NOMEM;
     for (int i = 0, previous = -1; i < count; i++) {
         const struct sql_declared_column column = columns[i];
-        int place = find_recorded(recorded, &column), at = i;
+        int place = find_recorded(recorded, &column, previous + 1), at = i;
         if (place < 0)
             place = column.key_position ? previous : recorded->count;
         for (; at > 0 && places[at - 1] > place; at--) {

@@ -47,13 +47,13 @@ const struct model_table *vtabi_find_recorded_table(const struct model_schema *s
 bool vtabi_lacks_record(const struct model_table *table, const struct vtabi_records *records,
                         const char *owning_db)
 {
-    return node_is_owned_by(table, owning_db) && !vtabi_find_record(records, table);
+    return !vtabi_find_record(records, table) && node_is_owned_by(table, owning_db);
 }
 
 bool vtabi_is_orphan(const struct model_table *table, const struct vtabi_records *records,
                      const char *owning_db)
 {
-    return vtabi_lacks_record(table, records, owning_db) && node_is_uncommitted_table(table) &&
+    return node_is_uncommitted_table(table) && vtabi_lacks_record(table, records, owning_db) &&
            !node_is_restored_table(table);
 }
 
@@ -75,12 +75,15 @@ int vtabi_find_namesake(const struct model_schema *store, const struct vtabi_rec
     const struct model_keyspace *keyspace =
         model_schema_keyspace(store, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
     const bool has_id = !model_short_name_valid(base_slice_str(sql_name));
-    *out = NULL;
+    const struct node_cql_name name = node_make_preferred_name(sql_name, (struct base_uuid){0});
+    *out = keyspace && !has_id
+               ? model_schema_table(store, keyspace->name, base_slice_str(name.text))
+               : NULL;
 
-    for (size_t i = 0; keyspace && i < keyspace->table_count; i++) {
+    for (size_t i = 0; keyspace && has_id && i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
-        if (!node_may_be_named_after(table->name, sql_name) ||
-            (has_id && (is_in_use(table, records) || node_is_uncommitted_table(table))))
+        if (!node_may_be_named_after(table->name, sql_name) || is_in_use(table, records) ||
+            node_is_uncommitted_table(table))
             continue;
         if (*out)
             return base_err_set(err, BASE_E_EXISTS,

@@ -83,12 +83,22 @@ static int rename_table(struct node *node, const struct vtabi_record *record, co
 int vtabi_reconcile(struct node *node, const struct vtabi_records *records, const char *owning_db,
                     struct base_err *err)
 {
-    for (size_t i = 0; i < records->count; i++)
-        BASE_TRY(records->items[i].name
-                     ? free_preferred_name(node, records, &records->items[i], owning_db, err)
-                     : node_drop_owned_table(node, records->items[i].id, owning_db, err));
+    struct model_schema *schema = node_schema(node);
+    bool renames = false;
+    for (size_t i = 0; !renames && i < records->count; i++)
+        renames = records->items[i].name &&
+                  vtabi_needs_reconciling(schema, &records->items[i], owning_db);
+    model_schema_release(schema);
+
+    for (size_t i = 0; i < records->count; i++) {
+        if (!records->items[i].name)
+            BASE_TRY(node_drop_owned_table(node, records->items[i].id, owning_db, err));
+        else if (renames)
+            BASE_TRY(free_preferred_name(node, records, &records->items[i], owning_db, err));
+    }
+
     /* Tables may have exchanged their names. After the first pass, none has another's name. */
-    for (int pass = 0; pass < 2; pass++)
+    for (int pass = 0; renames && pass < 2; pass++)
         for (size_t i = 0; i < records->count; i++)
             if (records->items[i].name)
                 BASE_TRY(rename_table(node, &records->items[i], owning_db, err));

@@ -19,13 +19,23 @@ SQLITE_EXTENSION_INIT3
 /* The `node` of a detached table's record. Its state is 'dropped', which release 0.3.0 accepts. */
 #define DETACHED "(detached)"
 
+static int compare_ids(const void *a, const void *b)
+{
+    _Static_assert(offsetof(struct vtabi_record, id) == 0, "records compare as IDs");
+    return memcmp(a, b, sizeof(struct base_uuid));
+}
+
 const struct vtabi_record *vtabi_records_find_id(const struct vtabi_records *records,
                                                  struct base_uuid id)
 {
-    for (size_t i = 0; i < records->count; i++)
+    const struct vtabi_record *found =
+        records->sorted_count
+            ? bsearch(&id, records->items, records->sorted_count, sizeof *found, compare_ids)
+            : NULL;
+    for (size_t i = records->sorted_count; !found && i < records->count; i++)
         if (base_uuid_equal(records->items[i].id, id))
-            return &records->items[i];
-    return NULL;
+            found = &records->items[i];
+    return found;
 }
 
 const struct vtabi_record *vtabi_records_find_name(const struct vtabi_records *records,
@@ -97,6 +107,9 @@ static int read_record(sqlite3_stmt *statement, const char *schema, struct base_
         (!is_live && strcmp(get_text(statement, 2), "dropped") != 0))
         return fail_corrupt(schema, err);
 
+    if (out->sorted_count + 1 == out->count &&
+        (out->count == 1 || compare_ids(record - 1, record) < 0))
+        out->sorted_count++;
     record->name =
         is_live ? base_arena_strdup(arena, base_slice_str(get_text(statement, 1))) : NULL;
     return is_live && !record->name ? base_err_no_memory(err, NULL) : BASE_OK;

@@ -20,6 +20,7 @@ struct vtabi_record {
 struct vtabi_records {
     struct vtabi_record *items;
     size_t count;
+    size_t sorted_count; /* so many of the first items are in ascending order of ID */
 };
 
 /* Returns the record of `id`, or NULL. */

@@ -130,10 +130,12 @@ struct sql_declared_column *sqli_parser_find_column(const struct sqli_parser *p,
                                                     struct base_slice name)
 {
     struct sql_declared_column *found = NULL;
-    for (int i = 0; i < p->out->column_count; i++) {
-        struct sql_declared_column *column = &p->out->declared[i];
-        if (base_slice_equal(column->name, name) ||
-            (!found && base_slice_equal_nocase(column->name, name)))
+    BASE_HASH_FOREACH_MATCH (struct sqli_column_place, place, &p->out->by_name,
+                             sqli_hash_name(name), by_name) {
+        struct sql_declared_column *column = &p->out->declared[place->index];
+        if (base_slice_equal(column->name, name))
+            return column;
+        if (base_slice_equal_nocase(column->name, name))
             found = column;
     }
     return found;
@@ -313,6 +315,22 @@ static void parse_column_constraints(struct sqli_parser *p, struct sql_declared_
     column->cql_end = p->columns.len;
 }
 
+static int append_column(struct sqli_parser *p, const struct sql_declared_column *column)
+{
+    struct sql_definition *out = p->out;
+    struct sqli_column_place *place = base_arena_alloc(p->arena, sizeof *place);
+    if (!place)
+        return BASE_E_NOMEM;
+    BASE_TRY(base_arena_array_reserve(p->arena, (void **)&out->declared, &p->column_cap,
+                                      (size_t)out->column_count + 1, sizeof *column));
+
+    place->index = out->column_count++;
+    out->declared[place->index] = *column;
+    out->by_name.arena = p->arena;
+    base_hash_insert(&out->by_name, &place->by_name, sqli_hash_name(column->name));
+    return BASE_OK;
+}
+
 static void parse_column(struct sqli_parser *p)
 {
     struct sql_definition *out = p->out;
@@ -357,10 +375,8 @@ static void parse_column(struct sqli_parser *p)
     column.is_sql_key = type && sql_can_identify_row(type); /* until the key is known */
 
     parse_column_constraints(p, &column, type);
-    if (sqli_parser_check(p, base_arena_array_reserve(p->arena, (void **)&out->declared,
-                                                      &p->column_cap, (size_t)out->column_count + 1,
-                                                      sizeof column)))
-        out->declared[out->column_count++] = column;
+    if (p->rc == BASE_OK)
+        sqli_parser_check(p, append_column(p, &column));
 }
 
 /* Advances past "CONSTRAINT name" if a table constraint follows, and returns the name. Otherwise

@@ -7,6 +7,7 @@
 #define MODEL_SQL_TEXT_DEFINITION_H
 
 #include "base/arena.h"
+#include "base/container/hash_table.h"
 #include "model/schema/constraint.h"
 #include "model/type/type.h"
 
@@ -118,8 +119,9 @@ struct sql_definition {
     const char *ignored_text_error;
     struct sql_declared_column *declared; /* the columns in the order of the definition */
     int column_count;
-    struct sql_element *elements; /* all arguments, in order */
-    bool attach;                  /* attach form, as in ringlet(lab.readings) */
+    struct base_hash_table by_name; /* of struct sqli_column_place, with the names as parsed */
+    struct sql_element *elements;   /* all arguments, in order */
+    bool attach;                    /* attach form, as in ringlet(lab.readings) */
     bool names_table;        /* `table` was specified, not taken from the virtual table's name */
     bool omits_keyspace;     /* `keyspace` is an attached database's name, or empty */
     bool long_names_only;    /* hidden columns have only their long names */

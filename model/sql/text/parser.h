@@ -22,6 +22,21 @@ struct sqli_key_part {
     bool descending;
 };
 
+/* An entry of sql_definition.by_name, under the sqli_hash_name() of a column. */
+struct sqli_column_place {
+    struct base_hash_entry by_name;
+    int index; /* in sql_definition.declared */
+};
+
+/* Returns a hash that ignores case. */
+static inline uint64_t sqli_hash_name(struct base_slice name)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; i < name.len; i++)
+        hash = hash * 131 + base_to_lower(name.data[i]);
+    return hash;
+}
+
 /* A CHECK that has yet to be translated. */
 struct sqli_check_clause {
     struct base_slice expression, label; /* without the parentheses */

@@ -69,10 +69,15 @@ const struct sql_declared_column *
 sql_definition_find_column(const struct sql_definition *definition, struct base_slice name,
                            size_t key_position)
 {
-    for (int i = 0; i < definition->column_count; i++) {
-        const struct sql_declared_column *column = &definition->declared[i];
-        if (column->key_position == key_position &&
-            (key_position || (base_slice_equal(column->name, name) && !column->is_replaced)))
+    for (int i = 0; key_position && i < definition->column_count; i++)
+        if (definition->declared[i].key_position == key_position)
+            return &definition->declared[i];
+
+    BASE_HASH_FOREACH_MATCH (struct sqli_column_place, place, &definition->by_name,
+                             sqli_hash_name(name), by_name) {
+        const struct sql_declared_column *column = &definition->declared[place->index];
+        if (!key_position && !column->key_position && !column->is_replaced &&
+            base_slice_equal(column->name, name))
             return column;
     }
     return NULL;

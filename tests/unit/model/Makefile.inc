@@ -16,6 +16,7 @@ c_tests += \
 	tests/unit/model/schema/compaction_test \
 	tests/unit/model/schema/legacy_test \
 	tests/unit/model/schema/schema_test \
+	tests/unit/model/schema/sharing_test \
 	tests/unit/model/text/analyzer_test \
 	tests/unit/model/type/arith_test \
 	tests/unit/model/type/collection_test \

@@ -250,6 +250,46 @@ TEST_LOOP(log_replays_to_stored_schema, 0, 2)
     ck_assert_uint_eq(check_log(), 5);
 }
 
+/* Returns the epoch of the schema under the key "schema". */
+static uint64_t get_stored_epoch(void)
+{
+    BASE_AUTO_BUF(bytes, 1 << 24);
+    struct model_schema *stored;
+    ck_ok(cat->ops->get(cat, S("schema"), &bytes, &err), err);
+    ck_ok(model_schema_decode(base_buf_view(&bytes), &stored, &err), err);
+    const uint64_t epoch = stored->epoch;
+    model_schema_release(stored);
+    return epoch;
+}
+
+/* The keyspaces that are written stay in proportion to the entries. */
+TEST(a_large_schema_is_not_stored_with_every_entry)
+{
+    enum { COUNT = 403 };
+    struct model_schema *schema = model_schema_new();
+    uint64_t written = 0;
+    forget_all();
+    for (unsigned n = 1; n <= COUNT; n++) {
+        schema = append_keyspace(schema, n);
+        written += get_stored_epoch() == n ? n : 0;
+    }
+    ck_assert_uint_lt(written, (uint64_t)32 * COUNT);
+    ck_assert_uint_lt(get_stored_epoch(), COUNT);
+    reopen();
+    ck_assert_uint_eq(check_log(), COUNT);
+
+    BASE_AUTO_BUF(exported, 1 << 24);
+    ck_ok(cat_export(cat, &exported, &err), err);
+    ck_ok(cat_schema_store(cat, schema, &err), err);
+    ck_assert_uint_eq(get_stored_epoch(), COUNT);
+
+    /* A copy has no log. */
+    forget_all();
+    ck_ok(cat_import(cat, base_buf_view(&exported), &err), err);
+    ck_assert_uint_eq(get_stored_epoch(), COUNT);
+    model_schema_release(schema);
+}
+
 /* The log and the schema agree after a failed write, whether or not it took effect. */
 TEST(a_failed_append_is_all_or_nothing)
 {
