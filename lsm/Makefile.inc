@@ -79,6 +79,8 @@ liblsm_la_SOURCES = \
 	lsm/core/visitors.h \
 	lsm/dead_ranges/cache.c \
 	lsm/dead_ranges/cache.h \
+	lsm/dead_ranges/gaps.c \
+	lsm/dead_ranges/gaps.h \
 	lsm/dead_ranges/range_set.c \
 	lsm/dead_ranges/range_set.h \
 	lsm/dead_ranges/tracker.c \

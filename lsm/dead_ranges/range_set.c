@@ -99,3 +99,29 @@ void lsmi_range_set_subtract(struct lsmi_range_set *set, struct model_range rang
     }
     lsmi_range_set_copy(set, scratch);
 }
+
+/* Stores a slice in *out and returns 1, unless it is empty. */
+static size_t put_slice(struct base_slice lo, struct base_slice hi, struct model_range *out)
+{
+    const struct base_slice unbounded = {0};
+    if (is_less(hi, lo) || (base_slice_equal(lo, hi) && lo.data[lo.len - 1] != MODEL_KEY_AT))
+        return 0;
+    *out = (struct model_range){base_slice_equal(lo, model_position_first) ? unbounded : lo,
+                                base_slice_equal(hi, model_position_last) ? unbounded : hi};
+    return 1;
+}
+
+size_t lsmi_ranges_exclude(struct base_slice ranges, struct model_range slice,
+                           struct model_range *out)
+{
+    struct model_range rest = lsmi_range_fill_bounds(slice), dead;
+    struct base_reader in = base_reader(ranges);
+    size_t count = 0;
+    while (lsmi_range_set_next(&in, &dead) && is_less(dead.lo, rest.hi)) {
+        if (!is_less(rest.lo, dead.hi))
+            continue;
+        count += put_slice(rest.lo, dead.lo, out + count);
+        rest.lo = dead.hi;
+    }
+    return count + put_slice(rest.lo, rest.hi, out + count);
+}

@@ -34,4 +34,15 @@ void lsmi_range_set_add(struct lsmi_range_set *set, struct model_range range,
 void lsmi_range_set_subtract(struct lsmi_range_set *set, struct model_range range,
                              struct lsmi_range_set *scratch);
 
+/* Returns the slice with infinite positions in place of its empty bounds. */
+static inline struct model_range lsmi_range_fill_bounds(struct model_range slice)
+{
+    return (struct model_range){slice.lo.len ? slice.lo : model_position_first,
+                                slice.hi.len ? slice.hi : model_position_last};
+}
+/* Stores the parts of `slice` that lie outside a set in `out`, and returns their number. `ranges`
+ * is the set's bytes, into which they may point. There is at most one more than it has ranges. */
+size_t lsmi_ranges_exclude(struct base_slice ranges, struct model_range slice,
+                           struct model_range *out);
+
 #endif

@@ -48,17 +48,10 @@ void lsmi_dead_tracker_end(struct lsmi_dead_tracker *t)
     base_buf_free_if_large(&t->keys, KEEP_BYTES_MAX);
 }
 
-/* Returns the slice with infinite positions in place of its empty bounds. */
-static struct model_range fill_bounds(struct model_range slice)
-{
-    return (struct model_range){slice.lo.len ? slice.lo : model_position_first,
-                                slice.hi.len ? slice.hi : model_position_last};
-}
-
 /* Sets `out` to the position of the lower or upper bound of the read's only slice. */
 static bool get_slice_bound(const struct lsmi_dead_tracker *t, bool is_upper, struct base_buf *out)
 {
-    const struct model_range slice = fill_bounds(t->cmd->slices.ranges[0]);
+    const struct model_range slice = lsmi_range_fill_bounds(t->cmd->slices.ranges[0]);
     return is_upper ? model_position_set(out, slice.hi, MODEL_KEY_AFTER)
                     : model_position_set(out, slice.lo, MODEL_KEY_BEFORE);
 }
@@ -146,17 +139,6 @@ bool lsmi_dead_tracker_watch(struct lsmi_dead_tracker *t, struct model_range unc
     return true;
 }
 
-/* Appends a slice to the narrowed command, unless it is empty. */
-static void add_slice(struct lsmi_dead_tracker *t, struct base_slice lo, struct base_slice hi)
-{
-    const struct base_slice unbounded = {0};
-    if (base_slice_compare(lo, hi) <= 0 &&
-        (!base_slice_equal(lo, hi) || lo.data[lo.len - 1] == MODEL_KEY_AT))
-        t->slices[t->narrowed.slices.count++] =
-            (struct model_range){base_slice_equal(lo, model_position_first) ? unbounded : lo,
-                                 base_slice_equal(hi, model_position_last) ? unbounded : hi};
-}
-
 const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t)
 {
     /* list_omissions() cuts ranges only at the ends, so it adds none. */
@@ -165,17 +147,10 @@ const struct model_read *lsmi_dead_tracker_narrow(struct lsmi_dead_tracker *t)
         (t->cmd->agreement && !list_omissions(t)) || t->known.count == 0)
         return t->cmd;
 
-    struct model_range rest = fill_bounds(t->cmd->slices.ranges[0]), dead;
-    struct base_reader in = base_reader(base_buf_view(&t->known.bytes));
     t->narrowed = *t->cmd;
-    t->narrowed.slices = (struct model_slices){t->slices, 0};
-    while (lsmi_range_set_next(&in, &dead) && base_slice_compare(dead.lo, rest.hi) < 0) {
-        if (base_slice_compare(dead.hi, rest.lo) <= 0)
-            continue;
-        add_slice(t, rest.lo, dead.lo);
-        rest.lo = dead.hi;
-    }
-    add_slice(t, rest.lo, rest.hi);
+    t->narrowed.slices.ranges = t->slices;
+    t->narrowed.slices.count =
+        lsmi_ranges_exclude(base_buf_view(&t->known.bytes), t->cmd->slices.ranges[0], t->slices);
     return &t->narrowed;
 }
 

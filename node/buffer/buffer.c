@@ -21,6 +21,7 @@
 #include "node/buffer/buffer.h"
 
 #include "base/consistency.h"
+#include "lsm/dead_ranges/gaps.h"
 #include "lsm/spill/spill.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
@@ -68,6 +69,13 @@ static int copy_first_to_buffer(struct nodei_txn *txn)
     return BASE_OK;
 }
 
+void nodei_txn_forget_gaps(struct nodei_txn *txn)
+{
+    lsm_gaps_free(txn->gaps);
+    txn->gaps = NULL;
+    txn->gaps_version++;
+}
+
 /* Empties the buffer, and frees its memory if that exceeds `keep_bytes`. Savepoints move to its
  * start, but keep their counts. */
 static void clear_buffer(struct node_session *session, size_t keep_bytes)
@@ -77,6 +85,7 @@ static void clear_buffer(struct node_session *session, size_t keep_bytes)
     if (txn->overlay)
         lsm_overlay_release(txn->overlay);
     txn->overlay = NULL;
+    nodei_txn_forget_gaps(txn);
     txn->overlay_upto = txn->settled_len = 0;
     release_first_write(txn);
     txn->given_count = 0;
@@ -290,6 +299,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
     if (txn->overlay && txn->overlay_upto > mark->len) {
         lsm_overlay_rollback(txn->overlay, mark->overlay_mark);
         txn->overlay_upto = mark->len;
+        nodei_txn_forget_gaps(txn);
     }
 
     nodei_truncate_written_tokens(session, mark->len);
@@ -299,6 +309,7 @@ void node_txn_rollback_to(struct node_session *session, int level)
         txn->settled_len = mark->len;
     if (mark->count < txn->spilled_count) {
         nodei_spill_rollback(session, mark->count);
+        nodei_txn_forget_gaps(txn);
         nodei_written_index_discard(session);
     }
 
@@ -336,6 +347,8 @@ static int update_overlay(struct nodei_txn *txn, struct base_err *err)
         size_t len = (size_t)(reader.next - from);
         BASE_TRY(lsm_overlay_apply(txn->overlay, base_slice(from, len), err));
         txn->overlay_upto += len;
+        lsm_gaps_note_write(&txn->gaps, mutation, deletes_rows(mutation));
+        txn->gaps_version++;
     }
 
     mark_overlay(txn, &next_mark);
@@ -442,6 +455,20 @@ int nodei_txn_open_source(struct node_session *session, const struct model_read 
         rc = open_writes(txn, cmd, out, err);
 
     return rc == BASE_OK ? BASE_OK : base_err_wrap(err, rc, "read the transaction's writes");
+}
+
+bool nodei_txn_skip_gaps(struct node_session *session, const struct model_read *cmd,
+                         uint64_t snapshot, struct base_arena *arena, struct model_slices *out)
+{
+    struct nodei_txn *txn = &session->txn;
+    if (txn->gaps_snapshot != snapshot)
+        nodei_txn_forget_gaps(txn);
+    txn->gaps_snapshot = snapshot;
+
+    /* A cluster does not check the partition of a write that has a given timestamp. */
+    return txn->overlay && !txn->given_count && !node_session_is_batch_unlogged(session) &&
+           nodei_may_have_written(session, cmd->pkey) && update_overlay(txn, NULL) == BASE_OK &&
+           txn->gaps && lsm_gaps_narrow(txn->gaps, cmd, arena, out);
 }
 
 int nodei_txn_open_shifted(struct node_session *session, const struct model_read *cmd,

@@ -32,6 +32,12 @@ BASE_MUST int nodei_txn_open_source(struct node_session *session, const struct m
 BASE_MUST int nodei_txn_open_shifted(struct node_session *session, const struct model_read *cmd,
                                      uint64_t shift_us, struct model_source **out,
                                      struct base_err *err);
+/* Sets *out to the only slice of `cmd` without the ranges that earlier reads of the same `snapshot`
+ * have found empty, in memory of `arena`. Returns false if the transaction keeps no such ranges for
+ * the partition. */
+bool nodei_txn_skip_gaps(struct node_session *session, const struct model_read *cmd,
+                         uint64_t snapshot, struct base_arena *arena, struct model_slices *out);
+void nodei_txn_forget_gaps(struct nodei_txn *txn);
 /* Returns false if the transaction has written to no partition with the token of `pkey`. */
 bool nodei_may_have_written(struct node_session *session, struct base_slice pkey);
 /* Must be called whenever the transaction's buffer is cut to `len` bytes. */

@@ -55,6 +55,10 @@ struct nodei_txn {
     struct lsm_overlay *overlay;
     struct nodei_written_index *written_index; /* NULL until the first index lookup */
     size_t overlay_upto;                       /* bytes of `buf` applied to the overlay */
+    /* The ranges that reads through the overlay have found empty, or NULL. They hold for the stored
+     * data that `gaps_snapshot` identifies. `gaps_version` counts what may have outdated a read. */
+    struct lsm_gaps *gaps;
+    uint64_t gaps_snapshot, gaps_version;
     bool has_given_timestamps; /* a write may have a timestamp that is not from the clock */
     bool sets_writetime;       /* the application has chosen one */
     bool needs_empty_table;    /* a write had NODE_WRITE_EMPTY_TABLE */

@@ -372,6 +372,11 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
     return r;
 }
 
+bool nodei_recorder_keeps_range(const struct nodei_recorder *r)
+{
+    return r && r->range_cmd;
+}
+
 void nodei_recorder_free(struct nodei_recorder *r)
 {
     if (!r)

@@ -44,6 +44,8 @@ BASE_MUST int nodei_begin_recording(struct node_session *session, const struct m
                                     struct model_read *cmd, int consistency, unsigned flags,
                                     struct node_trail **trail, struct nodei_recorder **out,
                                     struct base_err *err);
+/* Returns true if the commit will check the range that the read passes. `recorder` may be NULL. */
+bool nodei_recorder_keeps_range(const struct nodei_recorder *recorder);
 void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
 /* Returns a source that owns `stored`, the committed rows of the read, and records those that are
  * taken from it. A recorder serves one such source at a time. */

@@ -11,6 +11,7 @@
  *  2. No write that depends on a read from the previous owner is committed without validation. */
 #include "node/session/protocol.h"
 
+#include "node/buffer/buffer.h"
 #include "node/checked/read_record.h"
 #include "node/serial/conflict/conflict.h"
 #include "node/serial/isolation.h"
@@ -152,5 +153,6 @@ bool node_txn_has_read(struct node_session *session, struct base_uuid table_id)
 void node_txn_discard_reads(struct node_session *session)
 {
     session->backend.changes.count++;
+    nodei_txn_forget_gaps(&session->txn);
     nodei_get_protocol(session)->end(session);
 }

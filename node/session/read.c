@@ -9,6 +9,7 @@
  * number of rows, so they read through a wrapper source that also checks every ITEMS_PER_POLL
  * items. A batch counts as ITEMS_PER_BATCH rows or items. */
 #include "node/session/read.h"
+#include "lsm/dead_ranges/gaps.h"
 #include "lsm/lsm.h"
 #include "model/columnar/vectors.h"
 #include "model/page/command.h"
@@ -19,6 +20,7 @@
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
+#include "node/serial/conflict/conflict.h"
 #include "node/serial/isolation.h"
 #include "node/session/reuse.h"
 #include "node/session/session.h"
@@ -58,7 +60,17 @@ static int poll_next(struct model_source *src, struct model_item *out, struct ba
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
     if (poll_interrupt(read, 1))
         return report_interrupt(err);
-    return read->stream.source->ops->next(read->stream.source, out, err);
+    BASE_TRY(read->stream.source->ops->next(read->stream.source, out, err));
+    if (BASE_LIKELY(!read->seeks_gap) ||
+        (out->kind != MODEL_ITEM_ROW && out->kind != MODEL_ITEM_END))
+        return BASE_OK;
+
+    const struct nodei_txn *txn = &read->session->txn;
+    read->seeks_gap = false;
+    if (read->gaps_version == txn->gaps_version)
+        lsm_gaps_add(txn->gaps, &read->whole,
+                     out->kind == MODEL_ITEM_ROW ? out->ckey : (struct base_slice){0});
+    return BASE_OK;
 }
 
 static int poll_batch(struct model_source *src, const struct model_batch_limits *limits,
@@ -67,7 +79,9 @@ static int poll_batch(struct model_source *src, const struct model_batch_limits 
     struct node_read *read = BASE_CONTAINER(src, struct node_read, poll);
     struct model_source *source = read->stream.source;
     *out = (struct model_batch){0};
-    const int rc = source->ops->batch ? source->ops->batch(source, limits, out, err) : BASE_OK;
+    if (!source->ops->batch || read->seeks_gap)
+        return BASE_OK;
+    const int rc = source->ops->batch(source, limits, out, err);
     if (out->begin < out->end && poll_interrupt(read, ITEMS_PER_BATCH))
         return report_interrupt(err);
     return rc;
@@ -84,8 +98,8 @@ static int poll_span(struct model_source *src, uint32_t rows_max, struct model_s
 
     /* A transaction must record only the rows that it has consumed. Spans also need the order of
      * tokens, which Cassandra does not promise for every table. */
-    const bool may_span =
-        (!read->recorder || read->cmd.takes_batches) && !node_is_cql_only(read->session->node);
+    const bool may_span = !read->seeks_gap && (!read->recorder || read->cmd.takes_batches) &&
+                          !node_is_cql_only(read->session->node);
     return source->ops->span && may_span ? source->ops->span(source, rows_max, out, err) : BASE_OK;
 }
 
@@ -180,6 +194,32 @@ int nodei_read_prepare(struct node_read *read, struct base_err *err)
     return BASE_OK;
 }
 
+/* Omits the ranges that the transaction has emptied, so that it does not pass all the rows that it
+ * has taken from a queue whenever it reads the next. Other writers cannot fill those ranges
+ * unnoticed: a standalone store has the snapshot, and a cluster's commit checks them. */
+static void skip_gaps(struct node_read *read)
+{
+    struct node_session *session = read->session;
+    const struct nodei_txn_state *state = session->serial.txn_state;
+    struct model_read *cmd = &read->cmd;
+    if (!cmd->pkey.len || cmd->slices.count != 1 || cmd->rank || cmd->row_keys.len ||
+        !read->table->clustering_count || model_command_names_rows(cmd) || session->commit ||
+        !(state || nodei_recorder_keeps_range(read->recorder)))
+        return;
+
+    struct model_slices slices;
+    const uint64_t snapshot = state ? state->snapshot_number + state->commit_number : 0;
+    base_arena_reset(&read->arena);
+    if (!nodei_txn_skip_gaps(session, cmd, snapshot, &read->arena, &slices))
+        return;
+
+    cmd->no_index = true; /* an index would omit live rows */
+    read->whole = *cmd;
+    cmd->slices = slices;
+    read->is_narrowed = read->seeks_gap = true;
+    read->gaps_version = session->txn.gaps_version;
+}
+
 int nodei_read_from_backend(struct node_read *read, struct base_err *err)
 {
     struct node_session *session = read->session;
@@ -198,6 +238,8 @@ int nodei_read_from_backend(struct node_read *read, struct base_err *err)
         }
 
         stream->txn = &session->txn;
+        if (!read->is_narrowed)
+            skip_gaps(read);
         BASE_TRY(nodei_choose_read_shift(session, table, cmd, read->consistency, &stream->shift_us,
                                          err));
     }
@@ -237,8 +279,8 @@ static bool can_pin(const struct node_read *read)
 /* Begins the rows of read->cmd, whose stream is open. */
 static inline void open_rows(struct node_read *read, const struct model_table *table)
 {
-    const struct model_read *cmd = &read->cmd;
-    const bool may_skip = cmd->pkey.len == 0 || cmd->filter_count > 0;
+    const struct model_read *cmd = read->is_narrowed ? &read->whole : &read->cmd;
+    const bool may_skip = cmd->pkey.len == 0 || cmd->filter_count > 0 || read->is_narrowed;
     model_rows_open(&read->rows, cmd, table, may_skip ? &read->poll : read->stream.source);
     read->is_lookup = read->tracks_expiry && cmd->pkey.len &&
                       (!table->clustering_count || model_command_names_rows(cmd));
@@ -268,7 +310,7 @@ int nodei_read_open(struct node_session *session, const struct model_table *tabl
     read->consistency = consistency;
     read->flags = flags;
     read->trail = trail;
-    read->tracks_expiry = read->is_outdated = false;
+    read->tracks_expiry = read->is_outdated = read->is_narrowed = read->seeks_gap = false;
     read->cmd = *cmd;
     /* A table that is copied by INSERT ... SELECT would otherwise fill the whole cache. */
     read->cmd.spares_cache = session->txn.open && !cmd->pkey.len;
@@ -490,5 +532,6 @@ void node_read_free(struct node_read *read)
     node_read_close(read);
     if (!is_inherited(read))
         free_stream(read);
+    base_arena_fini(&read->arena);
     free(read);
 }

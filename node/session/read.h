@@ -2,6 +2,7 @@
 #ifndef NODE_SESSION_READ_H
 #define NODE_SESSION_READ_H
 
+#include "base/arena.h"
 #include "model/row/read.h"
 #include "node/session/protocol.h"
 
@@ -46,6 +47,12 @@ struct node_read {
     /* Wraps `stream` for `rows` when a single call may run long and must check for interrupts: */
     struct model_source poll;
     uint32_t item_count;
+    /* If `is_narrowed` is set, the slices of `cmd` are in `arena` and omit the transaction's gaps.
+     * `whole` then has the caller's. `seeks_gap` is set until the first live row. */
+    bool is_narrowed, seeks_gap;
+    struct model_read whole;
+    struct base_arena arena;
+    uint64_t gaps_version;
 };
 
 /* The steps from which a protocol composes its `open_read`. */

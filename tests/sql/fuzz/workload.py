@@ -5,6 +5,7 @@ import re
 from alterations import Alterations
 from migrations import Migrations
 from queries import Source
+from queues import Queues
 from schema import COUNTERS, LOCAL, MATERIALIZED, PLAIN, STATIC, TRANSACTIONAL, VIEW, Schema, Table, cql, names
 from script import ACTION, CONTENTS, DEFAULT_KEYSPACE, DEFINE, FEED, KEYSPACE, NODETOOL, REOPEN, SESSION, WRITE, Step
 from script import optional, ringlet_only
@@ -60,6 +61,7 @@ class Workload:
         self.comparisons = generate_comparisons(seed) if not features.uses_cql and not self.schema.disconnects else ()
         has_alterations = not features.uses_cql and seed % 2 == 1 and not self.schema.disconnects
         self.alterations = Alterations(random.Random(f"alterations {seed}"), harness) if has_alterations else None
+        self.queues = Queues(seed) if not features.uses_cql and not self.schema.disconnects else None
         self.remembered = []
         self.written = []  # The tables that the current transaction has written.
         self.count = 0
@@ -123,6 +125,8 @@ class Workload:
         yield from self.comparisons
         if self.alterations:
             yield from self.alterations.run(ALTERATION_STEPS)
+        if self.queues:
+            yield from self.queues.generate()
         if self.wide:
             yield from self.wide.generate()
         if self.vectors:
