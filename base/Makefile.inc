@@ -7,6 +7,8 @@ libbase_la_SOURCES = \
 	base/assert_locked.h \
 	base/base64.c \
 	base/base64.h \
+	base/budget.c \
+	base/budget.h \
 	base/bytes.c \
 	base/bytes.h \
 	base/c_locale.c \

@@ -2,6 +2,7 @@
  * newest. */
 #include "base/arena.h"
 
+#include "base/budget.h"
 #include "base/pager.h"
 
 enum { CHUNK_MIN = 1024, CHUNK_MAX = 1 << 20 };
@@ -17,12 +18,34 @@ void base_arena_init(struct base_arena *arena)
     *arena = (struct base_arena){.chunk_size = CHUNK_MIN};
 }
 
-void base_arena_fini(struct base_arena *arena)
+static struct base_arena_chunk *new_chunk(struct base_arena *arena, size_t size)
 {
-    for (struct base_arena_chunk *chunk = arena->chunks, *next; chunk; chunk = next) {
+    if (base_account_charge(arena->account, size) != BASE_OK)
+        return NULL;
+    struct base_arena_chunk *chunk = malloc(size);
+    if (!chunk) {
+        base_account_credit(arena->account, size);
+        return NULL;
+    }
+
+    chunk->size = size;
+    arena->size_bytes += size;
+    return chunk;
+}
+
+/* Frees `first` and all older chunks. */
+static void free_chunks(struct base_arena *arena, struct base_arena_chunk *first)
+{
+    for (struct base_arena_chunk *chunk = first, *next; chunk; chunk = next) {
         next = chunk->next;
+        base_account_credit(arena->account, chunk->size);
         free(chunk);
     }
+}
+
+void base_arena_fini(struct base_arena *arena)
+{
+    free_chunks(arena, arena->chunks);
     base_arena_init(arena);
 }
 
@@ -31,13 +54,11 @@ void base_arena_reset(struct base_arena *arena)
     struct base_arena_chunk *keep = arena->chunks;
     if (!keep)
         return;
-    for (struct base_arena_chunk *chunk = keep->next, *next; chunk; chunk = next) {
-        next = chunk->next;
-        free(chunk);
-    }
+    free_chunks(arena, keep->next);
     keep->next = NULL;
     if (keep->size > 2 * CHUNK_MAX) { /* do not retain the chunk of one huge request */
-        base_arena_fini(arena);
+        free_chunks(arena, keep);
+        *arena = (struct base_arena){.account = arena->account};
         return;
     }
     arena->next = keep->bytes;
@@ -55,13 +76,11 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
     size_t chunk_size = arena->chunk_size ? arena->chunk_size : CHUNK_MIN;
     if (want > chunk_size / 4 && arena->chunks && want > CHUNK_MIN) {
         /* A large request gets its own chunk behind the current one, which stays in use. */
-        struct base_arena_chunk *own = malloc(want);
+        struct base_arena_chunk *own = new_chunk(arena, want);
         if (!own)
             return NULL;
-        own->size = want;
         own->next = arena->chunks->next;
         arena->chunks->next = own;
-        arena->size_bytes += want;
 
         /* If such requests make up the arena, they should soon share chunks too. */
         if (chunk_size < arena->size_bytes / 4 && chunk_size < CHUNK_MAX)
@@ -71,14 +90,12 @@ void *base_arena_alloc_slow(struct base_arena *arena, size_t size, size_t align)
 
     while (chunk_size < want)
         chunk_size *= 2;
-    struct base_arena_chunk *chunk = malloc(chunk_size);
+    struct base_arena_chunk *chunk = new_chunk(arena, chunk_size);
     if (!chunk)
         return NULL;
 
-    chunk->size = chunk_size;
     chunk->next = arena->chunks;
     arena->chunks = chunk;
-    arena->size_bytes += chunk_size;
     arena->chunk_size = chunk_size < CHUNK_MAX ? chunk_size * 2 : CHUNK_MAX;
 
     uintptr_t at = ((uintptr_t)chunk->bytes + (align - 1)) & ~(uintptr_t)(align - 1);

@@ -7,14 +7,16 @@
 
 #include "base/bytes.h"
 
+struct base_account;
 struct base_arena_chunk;
 
 struct base_arena {
     uint8_t *next; /* next free byte */
     uint8_t *end;  /* end of the current chunk */
     struct base_arena_chunk *chunks;
-    size_t chunk_size; /* minimum size of the next chunk; 0 selects the smallest size */
-    size_t size_bytes; /* total size of all chunks */
+    size_t chunk_size;            /* minimum size of the next chunk; 0 selects the smallest size */
+    size_t size_bytes;            /* total size of all chunks */
+    struct base_account *account; /* is charged for the chunks, unless NULL (budget.h) */
 };
 
 void base_arena_init(struct base_arena *arena);

@@ -82,6 +82,8 @@ libcql_la_SOURCES = \
 	cql/modify/constraints.h \
 	cql/modify/guardrails.c \
 	cql/modify/json.c \
+	cql/modify/list.c \
+	cql/modify/list.h \
 	cql/modify/modify.c \
 	cql/modify/modify.h \
 	cql/modify/modify_private.h \

@@ -3,7 +3,7 @@
  * which uses cql/ddl for schema changes. */
 #include "cql/exec.h"
 
-#include "base/arena.h"
+#include "base/budget.h"
 #include "cql/auth/requirements.h"
 #include "cql/core/context.h"
 #include "cql/function/function.h"
@@ -53,13 +53,13 @@ int cql_prepare(struct base_arena *arena, const struct cql_statement *statement,
     *out_io = NULL;
     p.binds = base_arena_zalloc(arena, (p.bind_count + 1) * sizeof *p.binds);
     if (!out || !p.binds)
-        return cqli_prepare_no_memory(&p);
+        return base_account_explain(arena->account, cqli_prepare_no_memory(&p), err);
 
     out->kind = statement->kind;
     out->statement = statement;
     out->schema = context->schema;
     out->system = context->system;
-    BASE_TRY(prepare_by_kind(&p, out));
+    BASE_TRY(base_account_explain(arena->account, prepare_by_kind(&p, out), err));
 
     out->binds = p.binds;
     out->bind_count = p.bind_count;
@@ -134,6 +134,7 @@ static void on_admin_ready(struct cql_admin *admin)
  * execution later. */
 static enum cql_progress start_admin_statement(struct cql_exec *exec)
 {
+    base_account_excuse(exec->arena->account);
     struct cql_admin *admin = base_arena_zalloc(exec->arena, sizeof *admin);
     if (!admin) {
         exec->rc = base_err_no_memory(&exec->err, NULL);
@@ -171,6 +172,7 @@ struct batch {
 /* Starts an authorized execution. `batch` is used only if exec->prepared is NULL. */
 static enum cql_progress dispatch(struct cql_exec *exec, const struct batch *batch)
 {
+    base_account_begin_turn(exec->arena->account);
     if (!exec->prepared)
         return cqli_batch_start(exec, batch->kind, batch->items, batch->count);
 
@@ -245,8 +247,13 @@ static enum cql_progress authorize_and_dispatch(struct cql_exec *exec, const str
 {
     struct cql_ports *ports = exec->ports;
     exec->rc = authorize(exec, batch);
-    if (BASE_LIKELY(exec->rc == BASE_OK))
-        return dispatch(exec, batch);
+    if (BASE_LIKELY(exec->rc == BASE_OK)) {
+        if (dispatch(exec, batch) == CQL_PENDING)
+            return CQL_PENDING;
+        exec->rc = base_account_explain(exec->arena->account, exec->rc, &exec->err);
+        return CQL_DONE;
+    }
+
     struct second_check *check =
         ports->ops->refresh_permissions ? base_arena_alloc(exec->arena, sizeof *check) : NULL;
     if (!check)

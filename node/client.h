@@ -19,6 +19,7 @@
 #include "node/core/types.h"
 #include "node/session/claims.h"
 
+struct base_budget;
 struct model_filter;
 struct model_index;
 struct model_live_row;
@@ -272,6 +273,8 @@ bool node_describe_floor(struct node *node, const struct model_table *table,
 /* Returns the current time as a timestamp, or the cluster's time if this is a client whose clock is
  * ahead of that. Later writes of all clients prevail over data with this timestamp. */
 int64_t node_cluster_timestamp(struct node *node);
+/* Returns the budget from which the node's statements borrow their memory. The node owns it. */
+struct base_budget *node_get_statement_budget(struct node *node);
 /* Returns the node's current time in seconds since 1970. */
 int64_t node_now_s(struct node *node);
 /* Checks a client-supplied write timestamp against maximum_timestamp_fail_threshold and

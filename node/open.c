@@ -119,6 +119,8 @@ static void init_node_fields(struct node *node)
     node->cql_limits.tombstones_fail = node->settings.tombstone_failure_threshold;
     node->cql_limits.read_timeout_ns = node->settings.read_request_timeout_ns;
     node->cql_limits.range_timeout_ns = node->settings.range_request_timeout_ns;
+    node->statement_budget = (struct base_budget){.bytes_max = node->settings.memory_limit / 2,
+                                                  .get_cpu_ns = node_thread_get_cpu_ns};
 
     nodei_guardrails_init(node);
     nodei_init_process_state(node);

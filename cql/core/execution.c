@@ -1,5 +1,6 @@
 /* Results, warnings and completion of an execution, and the timestamp guardrails. */
 
+#include "base/budget.h"
 #include "cql/exec.h"
 #include "model/schema/table.h"
 
@@ -52,6 +53,7 @@ void cqli_warn(struct cql_exec *exec, const char *fmt, ...)
 
 void cqli_exec_finish(struct cql_exec *exec)
 {
+    exec->rc = base_account_explain(exec->arena->account, exec->rc, &exec->err);
     exec->done(exec);
 }
 

@@ -217,6 +217,9 @@ struct cql_port_ops {
     enum cql_progress (*refresh_permissions)(struct cql_ports *ports, struct cql_refresh *refresh);
     /* Fetches the next row. The first call opens the read. */
     enum cql_progress (*read_next)(struct cql_ports *ports, struct cql_read *read);
+    /* Lets other clients run. Returns PENDING if it will call `ready` of the open read, whose latest
+     * row or batch stays valid. May be NULL. */
+    enum cql_progress (*read_yield)(struct cql_ports *ports, struct cql_read *read);
     /* Closes the read. It may be called at any time, including while PENDING, after which `ready`
      * is not called. It has no effect on a read that was never opened. */
     void (*read_close)(struct cql_ports *ports, struct cql_read *read);
@@ -279,7 +282,8 @@ struct cql_result {
 /* One execution of a prepared statement or of a native protocol batch. */
 struct cql_exec {
     /* Inputs, which the caller sets and keeps valid until the execution ends: */
-    struct base_arena *arena; /* used only by this execution */
+    /* Used only by this execution. Its account, if it has one, limits the whole execution. */
+    struct base_arena *arena;
     const struct cql_prepared *prepared;
     struct cql_ports *ports;
     const struct cql_value *values; /* by bind marker number; the executor validates their types */

@@ -3,7 +3,7 @@
  * The recursion follows the tree, whose depth the grammar limits. Computed values are allocated in
  * eval->arena. All other results borrow from the bound values, the row or the tree. */
 
-#include "base/arena.h"
+#include "base/budget.h"
 #include "cql/core/message.h"
 #include "cql/expr/expr.h"
 #include "cql/expr/tree.h"
@@ -13,13 +13,21 @@ int cqli_eval_no_memory(struct cqli_eval *eval)
     return base_err_no_memory(eval->err, NULL);
 }
 
+void cqli_eval_begin_buffer(struct cqli_eval *eval, struct base_buf *buf)
+{
+    /* Encoders give this limit to their scratch buffers, which are not in the arena. */
+    const struct base_account *account = eval->arena->account;
+    const size_t len_max = account ? account->budget->bytes_max : SIZE_MAX;
+    base_buf_init_in_arena(buf, eval->arena,
+                           len_max < CQLI_VALUE_LEN_MAX ? len_max : CQLI_VALUE_LEN_MAX);
+}
+
 int cqli_eval_finish_buffer(struct cqli_eval *eval, struct base_buf *buf, int rc,
                             struct cql_value *out)
 {
     *out = (struct cql_value){0};
     if (rc == BASE_OK)
-        rc = base_arena_copy(eval->arena, base_buf_view(buf), &out->bytes);
-    base_buf_fini(buf);
+        out->bytes = buf->len ? base_buf_view(buf) : BASE_SLICE_LIT("");
     if (rc == BASE_E_LIMIT)
         return base_err_set(eval->err, BASE_E_INVALID, "the result is too large");
     return rc == BASE_E_NOMEM ? cqli_eval_no_memory(eval) : rc;
@@ -91,7 +99,7 @@ __attribute__((noinline)) static int eval_collection(const struct cqli_expr *exp
 {
     const enum model_type_kind kind = expr->type->kind;
     struct base_buf buf;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     int rc = BASE_OK;
 
     if (model_type_is_collection(expr->type)) {
@@ -105,9 +113,8 @@ __attribute__((noinline)) static int eval_collection(const struct cqli_expr *exp
     /* The serialized form of a set or map is sorted and has no duplicates. */
     if (rc == BASE_OK && (kind == MODEL_TYPE_SET || kind == MODEL_TYPE_MAP)) {
         struct base_buf sorted;
-        base_buf_init(&sorted, CQLI_VALUE_LEN_MAX);
+        cqli_eval_begin_buffer(eval, &sorted);
         rc = model_value_normalize(expr->type, base_buf_view(&buf), &sorted, eval->err);
-        base_buf_fini(&buf);
         buf = sorted;
     }
     return cqli_eval_finish_buffer(eval, &buf, rc, out);
@@ -140,6 +147,10 @@ static int get_element(const struct cqli_expr *expr, struct cqli_eval *eval,
     return BASE_OK;
 }
 
+struct entry {
+    struct base_slice key, value;
+};
+
 /* A scan of the set elements or map keys between two inclusive bounds. Selecting one element uses
  * equal bounds. */
 struct range {
@@ -147,7 +158,8 @@ struct range {
     struct cql_value from, upto; /* null means unbounded */
     struct base_buf *out;        /* receives the encoded entries of a slice; otherwise NULL */
     uint32_t count;
-    struct cql_value found; /* value of the last matching entry */
+    struct cql_value found;   /* value of the last matching entry */
+    struct base_buf *entries; /* receives a struct entry for each entry; may be NULL */
 };
 
 static bool is_in_range(const struct range *range, struct base_slice key)
@@ -179,12 +191,43 @@ static int scan_range(struct range *range, struct cqli_eval *eval, struct base_s
             (!model_elements_next(&it, &value, &is_null) || is_null))
             return cqli_eval_corrupt(eval, range->type);
 
+        if (range->entries && base_buf_put(range->entries, &(struct entry){key, value},
+                                           sizeof(struct entry)) != BASE_OK)
+            return cqli_eval_no_memory(eval);
         if (!is_in_range(range, key))
             continue;
         range->found = (struct cql_value){.bytes = value};
         range->count++;
         if (range->out)
             BASE_TRY(base_buf_put(range->out, start, (size_t)(it.reader.next - start)));
+    }
+    return BASE_OK;
+}
+
+/* Finds the element range->from in a column of the current row. If several are selected from one
+ * column, the second scan lists the entries, and the others search that list. */
+static int find_in_column(struct range *range, struct cqli_eval *eval, struct base_slice container)
+{
+    struct cqli_element_index *index = eval->elements;
+    if (index->collection != container.data || !index->entries.len) {
+        range->entries = index->collection == container.data ? &index->entries : NULL;
+        index->collection = container.data;
+        base_buf_reset(&index->entries);
+        return scan_range(range, eval, container);
+    }
+
+    set_null(&range->found);
+    for (size_t low = 0, high = index->entries.len / sizeof(struct entry); low < high;) {
+        const size_t mid = low + (high - low) / 2;
+        struct entry entry;
+        memcpy(&entry, index->entries.data + mid * sizeof entry, sizeof entry);
+        const int order = model_value_compare(range->type->params[0], entry.key, range->from.bytes);
+        if (order == 0)
+            range->found = (struct cql_value){.bytes = entry.value};
+        if (order < 0)
+            low = mid + 1;
+        else
+            high = mid;
     }
     return BASE_OK;
 }
@@ -212,24 +255,24 @@ static int eval_range(const struct cqli_expr *expr, struct cqli_eval *eval,
             return base_err_set(eval->err, BASE_E_INVALID,
                                 "Invalid unset value for element selection");
         range.upto = range.from;
-        BASE_TRY(scan_range(&range, eval, container));
+        const bool is_column =
+            expr->items[0]->kind == CQLI_EXPR_COLUMN && eval->elements && !eval->group;
+        BASE_TRY((is_column ? find_in_column : scan_range)(&range, eval, container));
         *out = range.found;
         return BASE_OK;
     }
 
     /* A slice starts with its number of entries, which is filled in after the scan. */
     struct base_buf buf;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     range.out = &buf;
     int rc = base_buf_put(&buf, "\0\0\0\0", 4);
     if (rc == BASE_OK)
         rc = scan_range(&range, eval, container);
 
     /* null, like a column with no elements */
-    if (rc == BASE_OK && !range.count && !range.type->frozen) {
-        base_buf_fini(&buf);
+    if (rc == BASE_OK && !range.count && !range.type->frozen)
         return BASE_OK;
-    }
     if (rc == BASE_OK)
         base_put_be32(buf.data, range.count);
     return cqli_eval_finish_buffer(eval, &buf, rc, out);
@@ -292,7 +335,8 @@ static int eval_call(const struct cqli_expr *expr, struct cqli_eval *eval, struc
     return rc;
 }
 
-int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
+static inline int eval_node(const struct cqli_expr *expr, struct cqli_eval *eval,
+                            struct cql_value *out)
 {
     set_null(out);
 
@@ -329,6 +373,15 @@ int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct 
     }
     return base_err_set(eval->err, BASE_E_INVALID,
                         "an aggregate function can only be evaluated over a group of rows");
+}
+
+int cqli_expr_eval(const struct cqli_expr *expr, struct cqli_eval *eval, struct cql_value *out)
+{
+    BASE_TRY(eval_node(expr, eval, out));
+    if (base_account_work(eval->arena->account, out->bytes.len) == BASE_OK)
+        return BASE_OK;
+    set_null(out);
+    return cqli_eval_no_memory(eval);
 }
 
 bool cqli_value_is_missing(const struct model_type *type, const struct cql_value *value)

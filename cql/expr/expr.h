@@ -159,6 +159,13 @@ struct cqli_eval {
     struct cql_ports *ports;        /* clock and RNG for now() and uuid() */
     int64_t now_us;
     struct base_err *err;
+    struct cqli_element_index *elements; /* may be NULL */
+};
+/* Speeds up the selection of several elements from one column of the current row. Its owner
+ * initializes `entries`, and clears `collection` for each row. */
+struct cqli_element_index {
+    const uint8_t *collection; /* the value that was searched last */
+    struct base_buf entries;   /* its keys and values, from the second search on */
 };
 /* Evaluates `expr` into *out. Bound values are validated against their types. The result is UNSET
  * only if the expression itself is a bind marker; an unset collection element or function argument

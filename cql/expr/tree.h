@@ -172,9 +172,10 @@ const char *cqli_format_term(const struct cql_term *term, char text[CQLI_TERM_TE
 bool cqli_value_is_missing(const struct model_type *type, const struct cql_value *value);
 /* Reports that a value's bytes are not valid for `type`. Returns CORRUPT. */
 int cqli_eval_corrupt(struct cqli_eval *eval, const struct model_type *type);
-/* Copies the contents of `buf` into eval->arena as *out and frees `buf`. `rc` is the status of
- * building the buffer. If it is an error, nothing is copied and it is returned, with LIMIT
- * converted to INVALID. */
+/* Initializes a buffer for a computed value, in eval->arena. */
+void cqli_eval_begin_buffer(struct cqli_eval *eval, struct base_buf *buf);
+/* Sets *out to the contents of such a buffer. `rc` is the status of building it. If it is an error,
+ * it is returned, with LIMIT converted to INVALID. */
 BASE_MUST int cqli_eval_finish_buffer(struct cqli_eval *eval, struct base_buf *buf, int rc,
                                       struct cql_value *out);
 #define CQLI_VALUE_LEN_MAX (256u << 20)

@@ -156,7 +156,7 @@ int cqli_accumulator_result(const struct cqli_accumulator *a, struct cqli_eval *
     if (a->op == CQLI_MIN || a->op == CQLI_MAX)
         return a->has_value ? cqli_eval_copy(eval, a->value.data, a->value.len, out) : BASE_OK;
 
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     int rc;
     if (a->op == CQLI_COUNT)
         rc = cqli_number_put_i64(MODEL_TYPE_BIGINT, (int64_t)a->count, &buf);

@@ -27,6 +27,7 @@ struct cqli_aggregation {
     size_t count;
     struct node *nodes;
     size_t node_count, node_capacity;
+    size_t next_node; /* where value_of() begins its search, since it is called in their order */
     uint64_t row_count;
 };
 
@@ -62,12 +63,13 @@ static int collect_nodes(struct cqli_aggregation *a, const struct cqli_expr *exp
 static int value_of(const struct cqli_group *group, const struct cqli_expr *expr,
                     struct cqli_eval *eval, bool *found, struct cql_value *out)
 {
-    const struct cqli_aggregation *a = BASE_CONTAINER(group, struct cqli_aggregation, group);
+    struct cqli_aggregation *a = BASE_CONTAINER(group, struct cqli_aggregation, group);
     *found = !expr->has_aggregate || expr->kind == CQLI_EXPR_AGGREGATE;
     if (!*found)
         return BASE_OK;
     for (size_t i = 0; i < a->node_count; i++) {
-        const struct node *node = &a->nodes[i];
+        const struct node *node = &a->nodes[a->next_node];
+        a->next_node = (a->next_node + 1) % a->node_count;
         if (node->expr != expr)
             continue;
         if (expr->kind == CQLI_EXPR_AGGREGATE)

@@ -72,7 +72,7 @@ static int run_to_json(const struct cqli_expr *call, const struct cql_value *arg
         (args[0].state != CQL_VALUE_SET ||
          (model_type_is_scalar(type) && type->kind != MODEL_TYPE_DURATION)))
         return cqli_eval_copy(eval, "null", 4, out);
-    base_buf_init(&json, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &json);
     return cqli_eval_finish_buffer(
         eval, &json, model_value_to_json(call->items[0]->type, args[0].bytes, &json, eval->err),
         out);
@@ -105,7 +105,7 @@ static int run_from_json(const struct cqli_expr *call, const struct cql_value *a
     struct base_buf value;
     if (is_json_null(json))
         return BASE_OK;
-    base_buf_init(&value, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &value);
     int rc = model_value_from_json(call->type, json, MODEL_JSON_OF_CQL, &value, eval->err);
     if (rc == BASE_E_INVALID || rc == BASE_E_SYNTAX) {
         rc = base_err_wrap(eval->err, BASE_E_FUNCTION, "Could not decode JSON string '%.*s'",

@@ -91,7 +91,7 @@ static int run_cast(const struct cqli_expr *call, const struct cql_value *args,
     if (is_timestamp_or_date(to))
         return cqli_time_convert(call, args, eval, out);
 
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     int rc = model_type_is_textual(call->type) ? cast_to_text(from, args[0].bytes, eval, &buf)
                                                : cast_to_number(from, to, args[0].bytes, &buf);
 

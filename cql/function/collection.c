@@ -18,7 +18,7 @@ static int run_keys_or_values(const struct cqli_expr *call, const struct cql_val
     if (!model_elements_begin(&it, type, args[0].bytes))
         return cqli_eval_corrupt(eval, type);
 
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     int rc = base_buf_put(&buf, args[0].bytes.data, 4);
     while (rc == BASE_OK && it.left) {
         struct base_slice entry[2];

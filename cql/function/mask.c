@@ -59,7 +59,7 @@ static int run_default(const struct cqli_expr *call, const struct cql_value *arg
 {
     struct base_buf buf;
     (void)args;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     return cqli_eval_finish_buffer(eval, &buf, put_default(call->type, &buf), out);
 }
 
@@ -102,7 +102,7 @@ static int run_partial(const struct cqli_expr *call, const struct cql_value *arg
 
     const int64_t begin = int_or_zero(&args[1]),
                   end = (int64_t)base_utf8_count(text) - 1 - int_or_zero(&args[2]);
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     int rc = BASE_OK;
     int64_t at = 0;
     for (size_t i = 0, n; rc == BASE_OK && i < text.len; i += n, at++) {

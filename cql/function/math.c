@@ -85,7 +85,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
     const int op = call->function->op;
     struct base_slice value = args[0].bytes;
     struct base_buf buf;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
 
     int rc;
     switch (type->kind) {

@@ -182,7 +182,7 @@ static int run_number(const struct cqli_expr *call, const struct cql_value *args
     const struct model_type *a = call->items[0]->type, *b = call->items[1]->type;
     const char op = (char)call->function->op;
     struct base_buf buf;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
 
     int rc;
     switch (call->type->kind) {
@@ -251,7 +251,7 @@ static int run_concat(const struct cqli_expr *call, const struct cql_value *args
 {
     struct base_buf buf;
     (void)call;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     base_buf_add_slice(&buf, args[0].bytes);
     base_buf_add_slice(&buf, args[1].bytes);
     return cqli_eval_finish_buffer(eval, &buf, base_buf_end(&buf), out);
@@ -262,7 +262,7 @@ static int run_negate(const struct cqli_expr *call, const struct cql_value *args
 {
     struct base_buf buf;
     struct base_slice value = args[0].bytes;
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
 
     int rc;
     switch (call->type->kind) {

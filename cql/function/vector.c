@@ -44,7 +44,7 @@ static int run(const struct cqli_expr *call, const struct cql_value *args, struc
                             call->function->name);
 
     struct base_buf buf;
-    base_buf_init(&buf, 4);
+    cqli_eval_begin_buffer(eval, &buf);
     return cqli_eval_finish_buffer(eval, &buf, model_float_put((float)score, &buf), out);
 }
 

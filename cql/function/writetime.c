@@ -96,7 +96,7 @@ static int pick_times(const struct cqli_expr *call, struct base_slice list,
     if (!model_elements_begin(&it, &list_type, list))
         return corrupt_collection(eval);
 
-    base_buf_init(&buf, CQLI_VALUE_LEN_MAX);
+    cqli_eval_begin_buffer(eval, &buf);
     int rc = is_list ? base_buf_put_be32(&buf, cell_range->end - cell_range->first) : BASE_OK;
 
     for (uint32_t i = 0; rc == BASE_OK && i < cell_range->end; i++) {

@@ -11,9 +11,11 @@
  *     does nothing. */
 #include <stdlib.h>
 
+#include "base/checksum.h"
 #include "base/container/arena_array.h"
 #include "base/container/compare.h"
 #include "cql/expr/row.h"
+#include "cql/modify/list.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/cell_path.h"
 #include "model/row/multicell.h"
@@ -29,10 +31,9 @@ struct cell_collector {
     size_t count, cap;
     struct model_deletion deletion;
     /* The list's elements, for operations that read them: the stored elements with the first
-     * `applied_count` items applied, in ascending path order. */
-    struct model_cell *existing;
-    size_t existing_count, existing_cap, applied_count;
-    bool is_loaded; /* the stored elements have been added to `existing` */
+     * `applied_count` items applied. It is NULL until the first such operation. */
+    struct cqli_list *list;
+    size_t applied_count;
 };
 
 static int invalid(struct cqli_update *u, const char *text)
@@ -57,20 +58,15 @@ static struct model_cell live_cell(const struct cqli_update *u, uint32_t column)
     return cell;
 }
 
-static int push(struct cqli_eval *eval, struct model_cell **items, size_t *count, size_t *cap,
-                const struct model_cell *cell)
-{
-    if (base_arena_array_reserve(eval->arena, (void **)items, cap, *count + 1, sizeof **items) !=
-        BASE_OK)
-        return cqli_eval_no_memory(eval);
-    (*items)[(*count)++] = *cell;
-    return BASE_OK;
-}
-
 /* Appends a cell. Its path must point into the arena or into the existing row. */
 static int add_cell(struct cell_collector *g, const struct model_cell *cell)
 {
-    return push(&g->update->eval, &g->items, &g->count, &g->cap, cell);
+    struct cqli_eval *eval = &g->update->eval;
+    if (base_arena_array_reserve(eval->arena, (void **)&g->items, &g->cap, g->count + 1,
+                                 sizeof *g->items) != BASE_OK)
+        return cqli_eval_no_memory(eval);
+    g->items[g->count++] = *cell;
+    return BASE_OK;
 }
 
 /* Appends the cell for a set element or a map key. */
@@ -212,49 +208,69 @@ static int by_path(const void *a, const void *b)
     return c ? c : model_cell_compare(x, y);
 }
 
-/* Applies the cells of the operations so far to g->existing. */
-static int apply_new_cells(struct cell_collector *g)
+/* Sets g->list to a new list with the column's live cells in the row `encoded`, which may be empty. */
+static int load_list(struct cell_collector *g, struct base_slice encoded)
 {
-    size_t kept = 0;
-    if (g->applied_count == g->count)
+    struct cqli_eval *eval = &g->update->eval;
+    struct model_cells it;
+    struct model_cell cell;
+    int n = 0;
+    if (!(g->list = base_arena_zalloc(eval->arena, sizeof *g->list)))
+        return cqli_eval_no_memory(eval);
+    g->list->by_value.arena = eval->arena;
+    if (encoded.len == 0)
         return BASE_OK;
-    for (; g->applied_count < g->count; g->applied_count++)
-        BASE_TRY(push(&g->update->eval, &g->existing, &g->existing_count, &g->existing_cap,
-                      &g->items[g->applied_count]));
-    qsort(g->existing, g->existing_count, sizeof *g->existing, by_path);
-    for (size_t i = 0, n; i < g->existing_count; i += n) { /* the winner of each path sorts first */
-        for (n = 1; i + n < g->existing_count &&
-                    base_slice_equal(g->existing[i].path, g->existing[i + n].path);)
-            n++;
-        if (!(g->existing[i].flags & MODEL_CELL_DEAD))
-            g->existing[kept++] = g->existing[i];
+
+    if (!model_cells_open(encoded, &it))
+        return base_err_set(eval->err, BASE_E_CORRUPT, "corrupt row");
+    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id)
+        if (cell.column == g->column->id && model_cell_is_live(&cell))
+            BASE_TRY(cqli_check_alloc(eval->err, cqli_list_apply(g->list, &cell)));
+    return n < 0 ? base_err_set(eval->err, BASE_E_CORRUPT, "corrupt cells") : BASE_OK;
+}
+
+/* Sets g->list to the stored list, which the statements of a batch load only once. They share the
+ * bytes of a row that they have read (run.c), so its address identifies it. */
+static int share_list(struct cell_collector *g, struct base_slice encoded)
+{
+    struct shared_list {
+        struct base_hash_entry by_row;
+        const uint8_t *row;
+        const struct model_column *column;
+        struct cqli_list *list;
+    };
+    struct base_hash_table *lists = &g->update->run->stored_lists;
+    const uint64_t hash = base_checksum(&encoded.data, sizeof encoded.data);
+    BASE_HASH_FOREACH_MATCH (struct shared_list, known, lists, hash, by_row) {
+        if (known->row == encoded.data && known->column == g->column) {
+            g->list = known->list;
+            return BASE_OK;
+        }
     }
-    g->existing_count = kept;
+
+    BASE_TRY(load_list(g, encoded));
+    struct shared_list *added = base_arena_alloc(g->update->eval.arena, sizeof *added);
+    if (!added)
+        return cqli_eval_no_memory(&g->update->eval);
+    *added = (struct shared_list){.row = encoded.data, .column = g->column, .list = g->list};
+    base_hash_insert(lists, &added->by_row, hash);
     return BASE_OK;
 }
 
-/* Brings g->existing up to date. The live cells of the stored row `encoded` are loaded once, unless
- * an earlier operation has deleted the column. */
-static int load_existing(struct cell_collector *g, struct base_slice encoded)
+/* Brings g->list up to date. `is_last` is set for the column's last operation. */
+static int update_list(struct cell_collector *g, struct base_slice stored, bool is_last)
 {
-    struct model_row row;
-    struct model_cell cell;
-    int n = 0;
-    if (encoded.len == 0 || g->is_loaded || !model_deletion_is_none(g->deletion))
-        return apply_new_cells(g);
+    if (!g->list && !model_deletion_is_none(g->deletion))
+        stored.len = 0;
+    if (!g->list && is_last && !g->count && stored.len)
+        return share_list(g, stored);
 
-    g->is_loaded = true;
-    if (!model_row_decode(encoded, &row))
-        return base_err_set(g->update->eval.err, BASE_E_CORRUPT, "corrupt row");
-
-    struct model_cells it = model_cells_begin(&row);
-    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= g->column->id) {
-        if (cell.column != g->column->id || !model_cell_is_live(&cell))
-            continue;
-        BASE_TRY(push(&g->update->eval, &g->existing, &g->existing_count, &g->existing_cap, &cell));
-    }
-    return n < 0 ? base_err_set(g->update->eval.err, BASE_E_CORRUPT, "corrupt cells")
-                 : apply_new_cells(g);
+    if (!g->list)
+        BASE_TRY(load_list(g, stored));
+    for (; g->applied_count < g->count; g->applied_count++)
+        BASE_TRY(cqli_check_alloc(g->update->eval.err,
+                                  cqli_list_apply(g->list, &g->items[g->applied_count])));
+    return BASE_OK;
 }
 
 /* Returns -1 for an element that this execution has prepended, 1 for one that it has appended, and
@@ -279,13 +295,13 @@ static int get_list_side(const struct cell_collector *g, const struct model_cell
  * elements to the ends of the list, even if the stored ones come from a clock that was ahead. */
 static struct base_slice find_element_path(const struct cell_collector *g, size_t index)
 {
-    BASE_ASSERT(index < g->existing_count);
+    BASE_ASSERT(index < g->list->count);
     if (!g->update->run->saved_keys || g->update->run->list_path_us == 0)
-        return g->existing[index].path;
+        return g->list->elements[index]->cell.path;
     for (int side = -1;; side++)
-        for (size_t i = 0; i < g->existing_count; i++)
-            if (get_list_side(g, &g->existing[i]) == side && index-- == 0)
-                return g->existing[i].path;
+        for (size_t i = 0; i < g->list->count; i++)
+            if (get_list_side(g, &g->list->elements[i]->cell) == side && index-- == 0)
+                return g->list->elements[i]->cell.path;
 }
 
 /* Handles list[i] = v and DELETE list[i]. */
@@ -299,14 +315,14 @@ static int set_or_delete_at_index(struct cell_collector *g, const struct cqli_op
     if (index->state == CQL_VALUE_UNSET)
         return is_delete ? BASE_OK : invalid(g->update, "Invalid unset value for list index");
 
-    if (g->existing_count == 0)
+    if (g->list->count == 0)
         return invalid(g->update, is_delete
                                       ? "Attempted to delete an element from a list which is null"
                                       : "Attempted to set an element on a list which is null");
     int32_t i = index->bytes.len == 4 ? (int32_t)base_get_be32(index->bytes.data) : -1;
-    if (i < 0 || (size_t)i >= g->existing_count)
+    if (i < 0 || (size_t)i >= g->list->count)
         return base_err_set(g->update->eval.err, BASE_E_INVALID,
-                            "List index %d out of bound, list has size %zu", i, g->existing_count);
+                            "List index %d out of bound, list has size %zu", i, g->list->count);
 
     if (!is_delete && operands->value.state == CQL_VALUE_UNSET)
         return BASE_OK;
@@ -337,13 +353,17 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
         count += !is_null;
     }
 
-    /* Sorting lets each stored element be looked up by bisection. */
     qsort(values, count, sizeof *values, base_compare_slices);
-    for (size_t i = 0; i < g->existing_count; i++) {
-        struct model_cell cell = dead_cell(g->update, g->column->id);
-        cell.path = g->existing[i].path;
-        if (bsearch(&g->existing[i].value, values, count, sizeof *values, base_compare_slices))
-            BASE_TRY(add_cell(g, &cell));
+    for (size_t i = 0; i < count; i++) {
+        if (i && base_slice_equal(values[i - 1], values[i]))
+            continue;
+        for (const struct cqli_list_element *found = cqli_list_find(g->list, values[i]); found;
+             found = found->next_equal) {
+            struct model_cell cell = dead_cell(g->update, g->column->id);
+            cell.path = found->cell.path;
+            if (!found->is_removed)
+                BASE_TRY(add_cell(g, &cell));
+        }
     }
     return BASE_OK;
 }
@@ -351,12 +371,10 @@ static int remove_values(struct cell_collector *g, const struct cqli_operation *
 /* All operations on one column. */
 
 static int collect_operation(struct cell_collector *g, const struct cqli_operation *op,
-                             const struct cqli_operands *operands, struct base_slice existing)
+                             const struct cqli_operands *operands)
 {
     const struct cql_value *value = &operands->value;
     bool nothing = value->state != CQL_VALUE_SET;
-    if (cqli_operation_needs_read(op->kind))
-        BASE_TRY(load_existing(g, existing));
 
     switch (op->kind) {
     case CQLI_SET:
@@ -378,7 +396,7 @@ static int collect_operation(struct cell_collector *g, const struct cqli_operati
 
     case CQLI_DELETE:
         g->deletion = (struct model_deletion){g->update->deleted_cell_ts, g->update->now_s};
-        g->existing_count = 0;
+        g->list = NULL;
         g->applied_count = g->count;
         return BASE_OK;
 
@@ -523,14 +541,17 @@ int cqli_cells_put(struct cqli_update *u, struct model_row_builder *row, size_t 
     if (BASE_LIKELY(!model_type_is_multicell(op->column->type))) {
         const struct cql_value *value = &u->operands[first].value;
         struct cql_value sum;
-        BASE_ASSERT(n == 1);
+        BASE_ASSERT(n == 1 || op->kind == CQLI_DELETE);
         if (op->kind == CQLI_ADD)
             BASE_TRY(compute_sum(u, op, value, existing, &sum));
         return put_simple(u, row, op, op->kind == CQLI_ADD ? &sum : value);
     }
     struct cell_collector g = {.update = u, .column = op->column, .deletion = MODEL_DELETION_NONE};
-    bool sorted = n == 1;
-    for (size_t i = 0; i < n; i++)
-        BASE_TRY(collect_operation(&g, &op[i], &u->operands[first + i], existing));
+    bool sorted = n == 1 && op->kind != CQLI_REMOVE_VALUES;
+    for (size_t i = 0; i < n; i++) {
+        if (cqli_operation_needs_read(op[i].kind))
+            BASE_TRY(update_list(&g, existing, i + 1 == n));
+        BASE_TRY(collect_operation(&g, &op[i], &u->operands[first + i]));
+    }
     return put_collected_cells(&g, row, sorted);
 }

@@ -30,11 +30,13 @@ static struct cql_value *find_value_slot(struct cqli_update *u, struct cql_value
     size_t at = (size_t)(column - table->columns);
     if (at < table->partition_key_count + table->clustering_count)
         return &keys[at];
-    for (size_t i = 0; i < u->modify->operation_count; i++)
-        if (u->modify->operations[i].column == column)
-            return &u->operands[i].value;
-    BASE_ASSERT(false); /* INSERT JSON has an operation for every column */
-    return NULL;
+
+    const struct cqli_operation *all = u->modify->operations,
+                                *found = bsearch(&(struct cqli_operation){.column = column}, all,
+                                                 u->modify->operation_count, sizeof *all,
+                                                 cqli_compare_operations);
+    BASE_ASSERT(found); /* INSERT JSON has an operation for every column */
+    return &u->operands[found - all].value;
 }
 
 static int decode_value(struct cqli_update *u, const struct model_column *column,

@@ -67,15 +67,6 @@ static int check_counters(struct cqli_prepare *p, const struct cqli_modify *m)
 
 /* INSERT. */
 
-static int by_column(const void *a, const void *b)
-{
-    const struct cqli_operation *x = a, *y = b;
-    bool xs = x->column->kind == MODEL_COLUMN_STATIC, ys = y->column->kind == MODEL_COLUMN_STATIC;
-    if (xs != ys)
-        return xs ? -1 : 1;
-    return (x->column->id > y->column->id) - (x->column->id < y->column->id);
-}
-
 /* Prepares a key value without access to LET variables, because a transaction must know its keys
  * before it reads any row. */
 static int prepare_key_value(struct cqli_prepare *p, const struct cql_term *term,
@@ -106,15 +97,11 @@ static int prepare_insert_value(struct cqli_prepare *p, struct cqli_modify *m,
     BASE_TRY(is_key ? prepare_key_value(p, term, column, &value)
                     : cqli_expr_prepare(p, term, column->name, column->type, &value));
 
-    bool is_duplicate = is_key && m->keys[at];
-    for (size_t i = 0; i < m->operation_count; i++)
-        is_duplicate = is_duplicate || m->operations[i].column == column;
-    if (is_duplicate)
+    if (m->keys[at])
         return invalid(p, "The column names contains duplicates");
 
-    if (is_key)
-        m->keys[at] = value;
-    else
+    m->keys[at] = value;
+    if (!is_key)
         m->operations[m->operation_count++] = (struct cqli_operation){
             .kind = CQLI_SET, .column = column, .value_type = column->type, .value = value};
     return BASE_OK;
@@ -212,7 +199,7 @@ static int prepare_insert(struct cqli_prepare *p, struct cqli_modify *m, struct 
         return cqli_prepare_no_memory(p);
 
     BASE_TRY(parsed->json ? prepare_insert_json(p, m) : prepare_insert_values(p, m));
-    qsort(m->operations, m->operation_count, sizeof *m->operations, by_column);
+    qsort(m->operations, m->operation_count, sizeof *m->operations, cqli_compare_operations);
     for (size_t i = 0; i < m->operation_count; i++)
         m->static_count += m->operations[i].column->kind == MODEL_COLUMN_STATIC;
 

@@ -6,6 +6,7 @@
  *   json.c       maps an INSERT JSON document to columns
  *   build.c      evaluates a statement's values and target and builds its rows
  *   cells.c      builds the cells of one column
+ *   list.c       finds the elements of a list by index and by value
  *   guardrails.c checks a statement's target and values against the guardrails
  *   constraints.c checks the built rows against the constraints of their columns
  *   mutations.c  combines rows and deletions into one mutation per partition
@@ -55,7 +56,8 @@ enum cqli_operation_kind {
  * column list of DELETE. */
 struct cqli_operation {
     enum cqli_operation_kind kind;
-    uint16_t field; /* index of the UDT field, for CQLI_SET_FIELD and CQLI_DELETE_FIELD */
+    uint16_t field;  /* index of the UDT field, for CQLI_SET_FIELD and CQLI_DELETE_FIELD */
+    size_t position; /* among the operations in the statement's text */
     const struct model_column *column;
     const struct model_type *value_type;     /* type of `value` */
     const struct cqli_expr *element, *value; /* NULL if absent; INSERT JSON has neither */
@@ -107,10 +109,11 @@ struct cqli_modify {
     /* Set for UPDATE and DELETE of columns if equal clustering values can have different bytes,
      * such as the decimals 1.0 and 1.00. The row then stores the bytes that the client supplied. */
     bool inexact;
-    bool has_row;                  /* false if INSERT or UPDATE addresses only the static row */
-    const struct cqli_expr **keys; /* INSERT only; indexed by position in the primary key */
-    const struct cqli_expr *json;  /* the document of INSERT JSON, or NULL */
-    bool json_unset;               /* DEFAULT UNSET */
+    bool has_row; /* false if INSERT or UPDATE addresses only the static row */
+    const struct cqli_expr *
+        *keys; /* INSERT only; its values by column, so those of the key come first */
+    const struct cqli_expr *json;            /* the document of INSERT JSON, or NULL */
+    bool json_unset;                         /* DEFAULT UNSET */
     const struct cqli_restrictions *where;   /* UPDATE and DELETE only */
     const struct cqli_expr *timestamp, *ttl; /* from USING; each is NULL if absent */
     enum cqli_if if_kind;
@@ -124,6 +127,8 @@ struct cqli_modify {
     size_t child_count;
 };
 
+/* The order of cqli_modify.operations, for qsort(). */
+int cqli_compare_operations(const void *a, const void *b);
 /* Prepares the SET assignments of an UPDATE or the column list of a DELETE into m->operations. */
 BASE_MUST int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m);
 /* Prepares the IF conditions on columns into m->conditions. */
@@ -342,6 +347,10 @@ struct cqli_run {
      * and 2 * i + 1 for its regular rows. */
     size_t read_position;
     struct cql_read *read;
+    /* A batch reads each row and decodes each list only once. `known_read` is the entry of
+     * `known_reads` that the current read fills, or NULL. */
+    struct base_hash_table known_reads, stored_lists;
+    struct cqli_known_read *known_read;
     /* What the execution is doing: evaluating statements, reading before the write, waiting for the
      * write, or reading a row for the result of a failed LWT. */
     enum { CQLI_RUN_EVALUATING, CQLI_RUN_READING, CQLI_RUN_WRITING, CQLI_RUN_READING_RESULT } stage;

@@ -6,6 +6,7 @@
  *  2. Rows that were added in order and without duplicates (the common case) are encoded as they
  *     are. Otherwise they are sorted, and versions of one row are combined by the shared row merge
  *     (model/row/row.h). */
+#include "base/budget.h"
 #include "cql/modify/modify_private.h"
 #include "model/row/mutation.h"
 #include "model/schema/table.h"
@@ -46,10 +47,18 @@ int cqli_mutations_find_or_add_partition(struct cqli_mutations *collector,
     return BASE_OK;
 }
 
+/* Allocates a part, and charges the `encoded_len` bytes that it will take in the write. */
+static void *alloc_part(struct cqli_mutations *collector, size_t size, size_t encoded_len)
+{
+    return base_account_charge(collector->arena->account, encoded_len) == BASE_OK
+               ? base_arena_alloc(collector->arena, size)
+               : NULL;
+}
+
 static struct cqli_row_part *new_row(struct cqli_mutations *collector, struct base_slice ckey,
                                      struct base_slice row)
 {
-    struct cqli_row_part *part = base_arena_alloc(collector->arena, sizeof *part);
+    struct cqli_row_part *part = alloc_part(collector, sizeof *part, ckey.len + row.len);
     if (part)
         *part = (struct cqli_row_part){ckey, row, NULL};
     return part;
@@ -92,7 +101,7 @@ int cqli_mutations_add_range_tombstone(struct cqli_mutations *collector, struct 
                                        struct base_slice lo, struct base_slice hi,
                                        struct model_deletion deletion)
 {
-    struct cqli_range_part *part = base_arena_alloc(collector->arena, sizeof *part);
+    struct cqli_range_part *part = alloc_part(collector, sizeof *part, lo.len + hi.len);
     if (!part)
         return base_err_no_memory(collector->err, NULL);
     *part = (struct cqli_range_part){{lo, hi, deletion}, to->ranges};

@@ -281,24 +281,22 @@ static int check_addition_is_first(struct cqli_prepare *p, const struct cqli_mod
     return BASE_OK;
 }
 
-/* Inserts `op` in order: static columns first, then by column id, and after earlier operations on
- * the same column. */
-static void insert_sorted(struct cqli_modify *m, const struct cqli_operation *op)
+static void add_operation(struct cqli_modify *m, struct cqli_operation op)
 {
-    bool is_static = op->column->kind == MODEL_COLUMN_STATIC;
-    size_t from = is_static ? 0 : m->static_count,
-           at = is_static ? m->static_count : m->operation_count;
-    while (at > from && m->operations[at - 1].column->id > op->column->id)
-        at--;
-    if (at > from && m->operations[at - 1].column == op->column) {
-        const struct cqli_operation *other = &m->operations[at - 1];
-        if (other->kind == CQLI_DELETE && op->kind == CQLI_DELETE)
-            return;
-    }
-    memmove(m->operations + at + 1, m->operations + at, (m->operation_count - at) * sizeof *op);
-    m->operations[at] = *op;
-    m->operation_count++;
-    m->static_count += is_static;
+    op.position = m->operation_count;
+    m->operations[m->operation_count++] = op;
+    m->static_count += op.column->kind == MODEL_COLUMN_STATIC;
+}
+
+int cqli_compare_operations(const void *a, const void *b)
+{
+    const struct cqli_operation *x = a, *y = b;
+    bool xs = x->column->kind == MODEL_COLUMN_STATIC, ys = y->column->kind == MODEL_COLUMN_STATIC;
+    if (xs != ys)
+        return xs ? -1 : 1;
+    if (x->column != y->column)
+        return x->column->id < y->column->id ? -1 : 1;
+    return (x->position > y->position) - (x->position < y->position);
 }
 
 int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m)
@@ -318,13 +316,14 @@ int cqli_operations_prepare(struct cqli_prepare *p, struct cqli_modify *m)
         struct cqli_operation op = {.kind = CQLI_SET};
         BASE_TRY(prepare_assignment(p, a, &op));
         BASE_TRY(check_addition_is_first(p, m, &op));
-        insert_sorted(m, &op);
+        add_operation(m, op);
     }
 
     for (const struct cql_deletion *d = parsed->deletions; d; d = d->next) {
         struct cqli_operation op = {.kind = CQLI_DELETE};
         BASE_TRY(prepare_deletion(p, d, &op));
-        insert_sorted(m, &op);
+        add_operation(m, op);
     }
+    qsort(m->operations, m->operation_count, sizeof *m->operations, cqli_compare_operations);
     return BASE_OK;
 }

@@ -15,6 +15,8 @@
  *  5. The statements of a transaction have ascending timestamps, and each builds on the earlier
  *     ones (sequence.c). Partition, range and row tombstones precede them all. The commit drops
  *     what is shadowed, and then assigns the final timestamps. */
+#include "base/budget.h"
+#include "base/checksum.h"
 #include "base/consistency.h"
 #include "cql/core/guard.h"
 #include "cql/modify/modify.h"
@@ -77,6 +79,60 @@ static int prepare_read(struct cqli_run *run)
     return run->read && run->columns ? BASE_OK : base_err_no_memory(&run->exec->err, NULL);
 }
 
+/* The result of an earlier statement's read of one row, which may be the static row. */
+struct cqli_known_read {
+    struct base_hash_entry by_key;
+    struct base_slice key;       /* the table, the partition, the slice and the columns */
+    struct base_slice ckey, row; /* `row` is empty if there was none */
+};
+
+/* Appends a row of the current read to the statement's list of stored rows. */
+static int add_stored_row(struct cqli_run *run, struct base_slice ckey, struct base_slice row)
+{
+    struct cqli_stored_row *found = base_arena_alloc(run->exec->arena, sizeof *found);
+    if (!found)
+        return BASE_E_NOMEM;
+    *found = (struct cqli_stored_row){run->read_position / 2, ckey, row, NULL};
+
+    if (run->update.found_last)
+        run->update.found_last->next = found;
+    else
+        run->update.found = found;
+    run->update.found_last = found;
+    return BASE_OK;
+}
+
+/* Returns true if an earlier statement has executed run->cmd, and takes its row (invariant 1).
+ * Otherwise it may set run->known_read. A transaction numbers its reads, so it repeats them. */
+static bool reuse_read(struct cqli_run *run)
+{
+    const struct model_read *cmd = &run->cmd;
+    struct base_buf key;
+    run->known_read = NULL;
+    if (!run->is_batch || cmd->slices.count > 1)
+        return false;
+
+    base_buf_init_in_arena(&key, run->exec->arena, CQLI_WRITE_LEN_MAX);
+    base_buf_add(&key, &cmd->table_id, sizeof cmd->table_id);
+    base_buf_add_bytes(&key, cmd->pkey);
+    base_buf_add_bytes(&key, base_slice(cmd->columns, cmd->column_count * sizeof *cmd->columns));
+    if (cmd->slices.count)
+        base_buf_add_bytes(&key, cmd->slices.ranges[0].lo);
+    if (base_buf_end(&key) != BASE_OK)
+        return false;
+
+    const uint64_t hash = base_checksum(key.data, key.len);
+    BASE_HASH_FOREACH_MATCH (struct cqli_known_read, known, &run->known_reads, hash, by_key)
+        if (base_slice_equal(known->key, base_buf_view(&key)))
+            return !known->row.len || add_stored_row(run, known->ckey, known->row) == BASE_OK;
+
+    if ((run->known_read = base_arena_zalloc(run->exec->arena, sizeof *run->known_read))) {
+        run->known_read->key = base_buf_view(&key);
+        base_hash_insert(&run->known_reads, &run->known_read->by_key, hash);
+    }
+    return false;
+}
+
 /* Sets up the next read, for either the static row or the regular rows of a partition. Returns
  * false if no read remains. */
 static bool set_up_next_read(struct cqli_run *run)
@@ -101,6 +157,8 @@ static bool set_up_next_read(struct cqli_run *run)
         run->cmd.columns = run->columns;
         run->cmd.column_count = n;
         run->cmd.now_s = run->now_s;
+        if (reuse_read(run))
+            continue;
 
         *run->read = (struct cql_read){.cmd = &run->cmd,
                                        .table = m->table,
@@ -120,22 +178,13 @@ static int save_stored_row(struct cqli_run *run)
     if (rows && !row->ckey.len)
         return BASE_OK;
 
-    struct cqli_stored_row *found = base_arena_alloc(run->exec->arena, sizeof *found);
-    if (!found)
-        return base_err_no_memory(&run->exec->err, NULL);
-    *found = (struct cqli_stored_row){.partition = run->read_position / 2};
-    int rc = rows ? base_arena_copy(run->exec->arena, row->ckey, &found->ckey) : BASE_OK;
+    struct cqli_known_read unshared = {0}, *copy = run->known_read ? run->known_read : &unshared;
+    int rc = rows ? base_arena_copy(run->exec->arena, row->ckey, &copy->ckey) : BASE_OK;
     if (rc == BASE_OK)
-        rc = base_arena_copy(run->exec->arena, rows ? row->row : row->static_row, &found->row);
-    if (rc != BASE_OK)
-        return base_err_no_memory(&run->exec->err, NULL);
-
-    if (run->update.found_last)
-        run->update.found_last->next = found;
-    else
-        run->update.found = found;
-    run->update.found_last = found;
-    return BASE_OK;
+        rc = base_arena_copy(run->exec->arena, rows ? row->row : row->static_row, &copy->row);
+    if (rc == BASE_OK)
+        rc = add_stored_row(run, copy->ckey, copy->row);
+    return rc == BASE_OK ? rc : base_err_no_memory(&run->exec->err, NULL);
 }
 
 /* Continues the current statement's reads. Returns CQL_DONE, with the status in *rc, when all have
@@ -367,6 +416,8 @@ static enum cql_progress write_all(struct cqli_run *run)
     write->state = NULL;
 
     run->stage = CQLI_RUN_WRITING;
+    if (!exec->enclosing)
+        base_account_excuse(exec->arena->account);
     if (exec->tracing)
         exec->ports->ops->trace(exec->ports, "Sending %zu mutation%s of %zu bytes to replicas",
                                 count, count == 1 ? "" : "s", write->spec.mutations.len);
@@ -388,6 +439,7 @@ static void read_ready(struct cql_read *read)
 {
     struct cqli_run *run = read->ctx;
     BASE_ASSERT(run->stage == CQLI_RUN_READING);
+    base_account_begin_turn(run->exec->arena->account);
     if (continue_run(run) == CQL_DONE)
         cqli_exec_finish(run->exec);
 }
@@ -493,6 +545,7 @@ static enum cql_progress start(struct cqli_run *run, struct cql_exec *exec,
     run->item_count = count;
     run->is_batch = is_batch;
     run->kind = kind;
+    run->known_reads.arena = run->stored_lists.arena = exec->arena;
     run->now_us = exec->ports->ops->now_us(exec->ports);
     run->now_s = exec->now_s ? exec->now_s : run->now_us / 1000000;
     run->write.has_using_timestamp = timestamp != NULL;

@@ -7,6 +7,7 @@
  *    valid. */
 #include <stdio.h>
 
+#include "base/budget.h"
 #include "base/redact/redact.h"
 #include "cql/cql.h"
 #include "cql/parse/grammar.h"
@@ -321,9 +322,9 @@ int cql_parse(struct base_arena *arena, struct base_slice text, struct cql_state
     struct cqli_parse p = {.arena = arena, .text = text, .err = err};
     *out = NULL;
     p.statement = base_arena_zalloc(arena, sizeof *p.statement);
-    if (!p.statement)
-        return base_err_no_memory(err, "parse");
-    BASE_TRY(cqli_parse(&p, CQLI_ENTRY_STATEMENT));
+    const int rc =
+        p.statement ? cqli_parse(&p, CQLI_ENTRY_STATEMENT) : base_err_no_memory(err, "parse");
+    BASE_TRY(base_account_explain(arena->account, rc, err));
     *out = p.statement;
     return BASE_OK;
 }

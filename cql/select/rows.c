@@ -2,6 +2,7 @@
  * and implements grouping and sorting (see cql/select/select_private.h).
  *
  * Invariant: if a row does not fit, result.rows and row_count are left unchanged. */
+#include "base/budget.h"
 #include "base/container/arena_array.h"
 #include "cql/auth/masks.h"
 #include "cql/function/function.h"
@@ -40,9 +41,10 @@ int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, st
                      int64_t now_us)
 {
     *o = (struct cqli_output){.select = select, .exec = exec};
-    base_arena_init(&o->row_arena);
+    base_account_attach(exec->arena->account, &o->row_arena);
     base_buf_init_in_arena(&o->group_key, exec->arena, KEY_LEN_MAX);
     base_buf_init_in_arena(&o->key, exec->arena, KEY_LEN_MAX);
+    base_buf_init_in_arena(&o->elements.entries, exec->arena, SIZE_MAX / 4);
     base_buf_init(&o->json, exec->result.rows.len_max);
 
     int64_t now_s = exec->now_s ? exec->now_s : now_us / 1000000;
@@ -52,7 +54,8 @@ int cqli_output_init(struct cqli_output *o, const struct cqli_select *select, st
                                  .row = &o->row,
                                  .ports = exec->ports,
                                  .now_us = now_us,
-                                 .err = &exec->err};
+                                 .err = &exec->err,
+                                 .elements = &o->elements};
 
     int rc = cqli_row_init(&o->row, &select->fetch, exec->arena, &o->row_arena, now_s);
     if (select->mask_owner && rc == BASE_OK && cqli_sees_masks(exec, select->mask_owner))
@@ -93,6 +96,7 @@ static int put_json_row(struct cqli_output *o)
         if (i)
             BASE_TRY(base_buf_printf(&o->json, ", "));
         BASE_TRY(column_value(o, i, &value));
+        BASE_TRY(base_account_work(o->row_arena.account, value.bytes.len));
         BASE_TRY(model_put_json_name(spec->name, &o->json));
         BASE_TRY(base_buf_printf(&o->json, ": "));
         BASE_TRY(value.state == CQL_VALUE_SET

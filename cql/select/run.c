@@ -15,13 +15,16 @@
  *    has a row, unless the client has set cql_exec.accepts_empty_pages (tombstones.c).
  * 3. However the execution ends, every read is closed and the row arena is freed before the caller
  *    is notified.
- * 4. Only the current step's read may return a batch. It is consumed before the next call to a
- *    port, and is dropped if that read is closed. */
+ * 4. Only the current step's read may return a batch. It is consumed before the next call to
+ *    read_next, and is dropped if that read is closed. */
 #include "model/type/key.h"
 
+#include "base/budget.h"
 #include "cql/function/function.h"
 #include "cql/select/select.h"
 #include "cql/select/select_private.h"
+
+#define YIELD_AFTER_NS 5000000 /* of CPU time in one turn */
 
 /* Steps. */
 
@@ -99,7 +102,10 @@ static void ready(struct cql_read *read)
     struct cqli_select_run *run = slot->run;
     BASE_ASSERT(slot->state == CQLI_SLOT_PENDING);
     slot->state = CQLI_SLOT_IDLE;
-    if (slot == slot_of(run, run->step) && drive(run) == CQL_DONE)
+    if (slot != slot_of(run, run->step))
+        return;
+    base_account_begin_turn(run->exec->arena->account);
+    if (drive(run) == CQL_DONE)
         cqli_exec_finish(run->exec);
 }
 
@@ -109,6 +115,13 @@ static void request_next_row(struct cqli_select_run *run, struct cqli_select_slo
     slot->state = CQLI_SLOT_PENDING;
     if (ops->read_next(run->exec->ports, &slot->read) == CQL_DONE)
         slot->state = CQLI_SLOT_READY;
+}
+
+/* Returns true if the statement should let other clients run before its next row. */
+static bool is_turn_long(const struct cqli_select_run *run)
+{
+    const struct base_account *account = run->exec->arena->account;
+    return account && account->turn_ns > YIELD_AFTER_NS && run->exec->ports->ops->read_yield;
 }
 
 static void open_step(struct cqli_select_run *run, size_t step)
@@ -204,6 +217,7 @@ enum next_action { KEEP_READING, STOP, STOP_WITH_MORE };
 static int load_row(struct cqli_select_run *run, const struct model_live_row *row)
 {
     const struct cqli_fetch *fetch = &run->select->fetch;
+    run->output.elements.collection = NULL;
     BASE_TRY(cqli_row_load(&run->output.row, row, &run->exec->err));
     for (size_t i = 0; run->vectors.count && i < fetch->regular_count; i++) {
         const struct base_slice *values;
@@ -481,7 +495,7 @@ static int aggregate_rest_of_batch(struct cqli_select_run *run, struct cqli_sele
 }
 
 /* Processes the rows of a batch: column by column if they all belong to one group and the
- * aggregates allow it, and otherwise one by one. */
+ * aggregates allow it, and otherwise one by one. It sets run->batch_rest if it stops to yield. */
 static int process_batch(struct cqli_select_run *run, struct cqli_select_slot *slot,
                          enum next_action *next_action)
 {
@@ -491,9 +505,15 @@ static int process_batch(struct cqli_select_run *run, struct cqli_select_slot *s
     const bool by_column = select->aggregated && !select->group_clustering && !select->group_expr &&
                            !run->output.masked_row &&
                            cqli_aggregation_takes_vectors(run->output.aggregation);
-    for (uint32_t i = 0; *next_action == KEEP_READING && i < v->count; i++) {
+    const uint32_t first = run->batch_rest;
+    run->batch_rest = 0;
+    for (uint32_t i = first; *next_action == KEEP_READING && i < v->count; i++) {
         if (by_column && i > 0)
             return aggregate_rest_of_batch(run, slot);
+        if (i > first && is_turn_long(run)) {
+            run->batch_rest = i;
+            break;
+        }
         run->batch_row = v->rows[i];
         row.ckey = model_vectors_get_ckey(v, run->batch_row);
         BASE_TRY(process_row(run, slot, &row, next_action));
@@ -566,7 +586,10 @@ static enum cql_progress drive(struct cqli_select_run *run)
         open_ahead(run);
         struct cqli_select_slot *slot = slot_of(run, run->step);
         slot->read.vectors = run->select->accepts_batches ? &run->vectors : NULL;
-        if (slot->state == CQLI_SLOT_IDLE)
+        if (slot->state == CQLI_SLOT_IDLE && is_turn_long(run) &&
+            run->exec->ports->ops->read_yield(run->exec->ports, &slot->read) == CQL_PENDING)
+            slot->state = CQLI_SLOT_PENDING;
+        if (slot->state == CQLI_SLOT_IDLE && !run->batch_rest)
             request_next_row(run, slot);
         if (slot->state == CQLI_SLOT_PENDING)
             return CQL_PENDING;

@@ -116,6 +116,7 @@ struct cqli_output {
     struct cqli_row row;
     /* For a client without UNMASK, a copy of `row` with masked values, and otherwise NULL. */
     struct cqli_row *masked_row;
+    struct cqli_element_index elements;
     struct cqli_eval eval; /* its row is the one that the client may see */
     struct cqli_aggregation *aggregation;
     bool in_group;                  /* a group is open: it has rows but has not been appended */
@@ -208,6 +209,7 @@ struct cqli_select_run {
     /* The batch that the current step's read has returned, and the row of it that is processed. */
     struct model_vectors vectors;
     uint32_t batch_row;
+    uint32_t batch_rest; /* the position in `vectors` at which to continue, or 0 */
     int64_t now_s;
     /* The last row examined, and the last row added to the result. */
     struct cqli_select_position last_read, last_returned;

@@ -2,6 +2,7 @@
  * the result, the IF conditions and the mutations. A retry calls it again with different rows, so
  * each call resets the run's arena and rebuilds the result, which is the only output stored outside
  * that arena. */
+#include "base/budget.h"
 #include "cql/exec.h"
 #include "cql/modify/modify.h"
 #include "cql/select/select.h"
@@ -207,6 +208,7 @@ int cqli_transaction_decide(struct model_transaction *t, struct base_err *err)
 
     /* An earlier attempt may have left its results behind. */
     base_arena_reset(&run->arena);
+    base_account_begin_turn(run->arena.account);
     run->inner.arena = &run->arena;
     run->inner.is_first_pass = false;
     t->mutations = run->inner.mutations = (struct base_slice){0};

@@ -7,6 +7,7 @@
  *     statement and its bound values, and are evaluated once.
  *  2. After CQL_PENDING, cqli_exec_finish() is called exactly once, and nothing is freed before
  *     that. */
+#include "base/budget.h"
 #include "cql/exec.h"
 #include "cql/transaction/transaction.h"
 #include "cql/transaction/transaction_private.h"
@@ -99,7 +100,7 @@ static enum cql_progress submit_transaction(struct cqli_transaction_run *run)
     run->port.spec.ctx = run;
     run->port.ready = ready;
     run->port.ctx = run;
-    base_arena_init(&run->arena);
+    base_account_attach(run->exec->arena->account, &run->arena);
 
     if (run->exec->tracing)
         ports->ops->trace(ports, "Beginning a transaction over %zu partition%s",

@@ -274,6 +274,13 @@ struct evaluator {
     const struct model_table *table;
     struct base_buf scratch;
     struct base_err *err;
+    /* The live elements of the row that find_cell() has searched last, in the order of cells. */
+    const uint8_t *listed_row;
+    struct element {
+        uint32_t column;
+        struct base_slice path, value;
+    } * elements;
+    size_t element_count, element_cap;
 };
 
 static int report_corrupt_row(struct evaluator *eval)
@@ -281,31 +288,55 @@ static int report_corrupt_row(struct evaluator *eval)
     return base_err_set(eval->err, BASE_E_CORRUPT, "cannot evaluate condition: corrupt row");
 }
 
+static int list_elements(struct evaluator *eval, struct base_slice encoded)
+{
+    struct model_cells it;
+    struct model_cell cell;
+    int n = 0;
+    eval->element_count = 0;
+    if (!model_cells_open(encoded, &it))
+        return report_corrupt_row(eval);
+
+    while ((n = model_cells_next(&it, &cell)) > 0) {
+        if (!model_cell_is_live(&cell) || !cell.path.len)
+            continue;
+        if (base_array_reserve((void **)&eval->elements, &eval->element_cap,
+                               eval->element_count + 1, sizeof *eval->elements) != BASE_OK)
+            return base_err_no_memory(eval->err, "conditions");
+        eval->elements[eval->element_count++] =
+            (struct element){cell.column, cell.path, cell.value};
+    }
+    eval->listed_row = encoded.data;
+    return n < 0 ? report_corrupt_row(eval) : BASE_OK;
+}
+
 /* Looks up the element that the condition names in a multi-cell column. */
 static int find_cell(struct evaluator *eval, const struct model_condition *c,
                      struct base_slice encoded, struct base_slice *value, bool *is_null)
 {
-    struct model_cells it;
-    struct model_cell cell;
-    uint32_t index = 0;
-    int n = 0;
-
+    const bool is_by_index = c->element == MODEL_CONDITION_INDEX;
     if (encoded.len == 0)
         return BASE_OK;
-    if (!model_cells_open(encoded, &it))
-        return report_corrupt_row(eval);
+    if (encoded.data != eval->listed_row)
+        BASE_TRY(list_elements(eval, encoded));
 
-    while ((n = model_cells_next(&it, &cell)) > 0 && cell.column <= c->column) {
-        if (cell.column < c->column || !model_cell_is_live(&cell))
-            continue;
-        if (c->element == MODEL_CONDITION_INDEX ? index++ == c->index
-                                                : base_slice_equal(cell.path, c->path)) {
-            *value = cell.value;
-            *is_null = false;
-            return BASE_OK;
-        }
+    size_t low = 0;
+    for (size_t high = eval->element_count; low < high;) {
+        const size_t mid = low + (high - low) / 2;
+        const struct element *e = &eval->elements[mid];
+        if (e->column < c->column ||
+            (e->column == c->column && !is_by_index && base_slice_compare(e->path, c->path) < 0))
+            low = mid + 1;
+        else
+            high = mid;
     }
-    return n < 0 ? report_corrupt_row(eval) : BASE_OK;
+
+    const uint64_t at = (uint64_t)low + (is_by_index ? c->index : 0);
+    *is_null = at >= eval->element_count || eval->elements[at].column != c->column ||
+               (!is_by_index && !base_slice_equal(eval->elements[at].path, c->path));
+    if (!*is_null)
+        *value = eval->elements[at].value;
+    return BASE_OK;
 }
 
 /* Looks up the element or field that the condition names in a frozen value. */
@@ -429,36 +460,38 @@ static struct base_slice find_row(const struct model_condition_row *rows, size_t
     return found ? found->row : (struct base_slice){0};
 }
 
-/* Returns whether any condition refers to the row. The static row is always included. */
-static bool is_referenced(struct base_slice conditions, struct base_slice ckey)
-{
-    struct base_reader in = base_reader(conditions);
-    struct model_condition c;
-    uint64_t count;
-    if (ckey.len == 0)
-        return true;
-    bool decoded = base_get_varint(&in, &count);
-    BASE_ASSERT(decoded);
-    while (count-- > 0 && model_condition_decode(&in, &c))
-        if (base_slice_equal(c.ckey, ckey))
-            return true;
-    return false;
-}
-
-/* Appends the existing rows to which the conditions refer, as the result of a failed LWT. */
+/* Appends the existing rows to which the conditions refer, as the result of a failed LWT. The static
+ * row is always included. */
 int model_conditions_put_rows(struct base_slice conditions, const struct model_condition_row *rows,
                               size_t row_count, struct base_buf *out)
 {
+    struct base_reader in = base_reader(conditions);
+    struct model_condition c;
+    uint64_t left = 0;
     size_t count = 0;
+    bool *is_referenced = calloc(row_count + 1, sizeof *is_referenced);
+    if (!is_referenced)
+        return BASE_E_NOMEM;
+
+    is_referenced[0] = row_count && rows[0].ckey.len == 0;
+    for (bool more = base_get_varint(&in, &left) && row_count;
+         more && left-- && model_condition_decode(&in, &c);) {
+        const struct model_condition_row *found =
+            bsearch(&c.ckey, rows, row_count, sizeof *rows, base_compare_slices);
+        if (found)
+            is_referenced[found - rows] = true;
+    }
+
     for (size_t i = 0; i < row_count; i++)
-        count += rows[i].row.len && is_referenced(conditions, rows[i].ckey);
+        count += rows[i].row.len && is_referenced[i];
     base_buf_add_varint(out, count);
     for (size_t i = 0; i < row_count; i++) {
-        if (!rows[i].row.len || !is_referenced(conditions, rows[i].ckey))
+        if (!rows[i].row.len || !is_referenced[i])
             continue;
         base_buf_add_bytes(out, rows[i].ckey);
         base_buf_add_bytes(out, rows[i].row);
     }
+    free(is_referenced);
     return base_buf_end(out);
 }
 
@@ -487,6 +520,7 @@ int model_conditions_evaluate(struct base_slice conditions, const struct model_t
             *hold = (row.len > 0) == (c.kind == MODEL_CONDITION_EXISTS);
     }
     base_buf_fini(&eval.scratch);
+    free(eval.elements);
 
     if (rc == BASE_OK && !*hold)
         rc = base_err_explain(err, model_conditions_put_rows(conditions, rows, row_count, current),

@@ -458,41 +458,21 @@ static int merge_versions(const struct base_slice *encoded, size_t n,
     return rc;
 }
 
-/* Merges more than VERSIONS_MAX versions, one group at a time. This needs 17 sources with the same
- * row, which is rare enough to allow heap allocation. */
-static int merge_in_groups(const struct base_slice *encoded, size_t n,
+/* Merges more than VERSIONS_MAX versions, as two halves, so that each cell is copied only a
+ * logarithmic number of times. This is rare enough to allow heap allocation. */
+static int merge_in_halves(const struct base_slice *encoded, size_t n,
                            struct model_deletion covering, struct base_buf *out)
 {
-    struct base_buf so_far, next;
-
-    /* The limit of `out` does not apply yet, because a later version may delete most of the row.
+    /* The limit of `out` does not apply yet, because the other half may delete most of the row.
      * The length of the versions bounds these buffers. */
-    base_buf_init(&so_far, SIZE_MAX / 2);
-    base_buf_init(&next, SIZE_MAX / 2);
+    BASE_AUTO_BUF(first, SIZE_MAX / 2);
+    BASE_AUTO_BUF(second, SIZE_MAX / 2);
+    BASE_TRY(model_row_merge(encoded, n / 2, MODEL_DELETION_NONE, &first));
+    BASE_TRY(model_row_merge(encoded + n / 2, n - n / 2, MODEL_DELETION_NONE, &second));
 
-    int rc = BASE_OK;
-    size_t at = 0;
-    for (bool is_last = false; rc == BASE_OK && !is_last;) {
-        is_last = n - at < VERSIONS_MAX;
-        struct base_slice some[VERSIONS_MAX];
-        size_t count = 0;
-        if (so_far.len)
-            some[count++] = base_buf_view(&so_far);
-        while (count < VERSIONS_MAX && at < n)
-            some[count++] = encoded[at++];
-
-        base_buf_reset(&next);
-        rc = is_last ? merge_versions(some, count, covering, out)
-                     : merge_versions(some, count, MODEL_DELETION_NONE, &next);
-        struct base_buf swap = so_far;
-        so_far = next;
-        next = swap;
-    }
-
-    BASE_ASSERT(rc != BASE_OK || at == n);
-    base_buf_fini(&so_far);
-    base_buf_fini(&next);
-    return rc;
+    const struct base_slice halves[] = {base_buf_view(&first), base_buf_view(&second)};
+    const size_t count = (size_t)(first.len > 0) + (second.len > 0);
+    return count ? merge_versions(halves + !first.len, count, covering, out) : BASE_OK;
 }
 
 int model_row_merge(const struct base_slice *versions, size_t n, struct model_deletion covering,
@@ -506,7 +486,7 @@ int model_row_merge(const struct base_slice *versions, size_t n, struct model_de
             return base_buf_put_slice(out, versions[1]);
     }
     return n <= VERSIONS_MAX ? merge_versions(versions, n, covering, out)
-                             : merge_in_groups(versions, n, covering, out);
+                             : merge_in_halves(versions, n, covering, out);
 }
 
 /* Expiry and purging. */

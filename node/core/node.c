@@ -146,6 +146,11 @@ int node_check_health(struct node *node, struct base_err *err)
     return BASE_OK;
 }
 
+struct base_budget *node_get_statement_budget(struct node *node)
+{
+    return &node->statement_budget;
+}
+
 struct base_random *node_get_random(struct node *node)
 {
     return node->random;

@@ -11,6 +11,7 @@
 #include <sys/queue.h>
 #include <sys/types.h>
 
+#include "base/budget.h"
 #include "base/clock.h"
 #include "base/executor.h"
 #include "base/message.h"
@@ -181,6 +182,7 @@ struct node {
     struct nodei_fingerprint fingerprint;
     struct node_settings settings;
     struct cql_limits cql_limits; /* derived from `settings` */
+    struct base_budget statement_budget;
     struct base_log *log;
     void (*report_wait)(const char *reason); /* see struct node_config */
     const struct node_features *features;    /* likewise */

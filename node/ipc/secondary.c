@@ -144,6 +144,7 @@ static struct node *new_node(const struct node *reader)
     node->shared_state_fd = -1;
     node->settings = reader->settings;
     node->cql_limits = reader->cql_limits;
+    node->statement_budget.bytes_max = reader->statement_budget.bytes_max;
     node->log = reader->log;
     node->features = reader->features;
 

@@ -40,6 +40,9 @@ BASE_MUST int node_thread_start(pthread_t *thread, const char *name, size_t stac
  * plus `by`. Failures are ignored, because they affect only latency. */
 void node_thread_lower_priority(int by);
 
+/* Returns the CPU time that the calling thread has used. */
+uint64_t node_thread_get_cpu_ns(void);
+
 /* Returns the number of CPUs on which this process may run, which is at least 1. */
 unsigned node_count_cpus(void);
 

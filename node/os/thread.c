@@ -38,6 +38,13 @@ int node_report_thread_failure(const char *name, int errnum, struct base_err *er
                         name, base_strerror(errnum));
 }
 
+uint64_t node_thread_get_cpu_ns(void)
+{
+    struct timespec now = {0};
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
 unsigned node_count_cpus(void)
 {
     cpu_set_t allowed;

@@ -435,6 +435,7 @@ static const struct cql_port_ops loop_ops = {.timestamp = nodei_client_timestamp
                                              .owns_trace = nodei_client_owns_trace,
                                              .refresh_permissions = loop_refresh_permissions,
                                              .read_next = nodei_loop_read_next,
+                                             .read_yield = nodei_loop_read_yield,
                                              .read_close = nodei_loop_read_close,
                                              .check_table = nodei_client_check_table,
                                              .write = loop_write,

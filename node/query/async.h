@@ -15,8 +15,9 @@ struct repl_outcome;
 struct cql_outcome nodei_loop_convert_outcome(const struct node *node, const struct repl_outcome *o,
                                               bool is_write);
 
-/* These implement read_next and read_close of struct cql_port_ops. */
+/* These implement read_next, read_yield and read_close of struct cql_port_ops. */
 enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read *read);
+enum cql_progress nodei_loop_read_yield(struct cql_ports *ports, struct cql_read *read);
 void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read);
 
 #endif

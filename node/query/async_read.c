@@ -386,6 +386,14 @@ enum cql_progress nodei_loop_read_next(struct cql_ports *ports, struct cql_read 
     return r ? step_read(r) : read_open(client, read);
 }
 
+enum cql_progress nodei_loop_read_yield(struct cql_ports *ports, struct cql_read *read)
+{
+    struct node_cluster *cluster = BASE_CONTAINER(ports, struct node_client, ports)->node->cluster;
+    struct nodei_loop_read *r = read->state;
+    return !r || nodei_read_try_next_page(&cluster->read_admission, &r->ticket) ? CQL_DONE
+                                                                                : CQL_PENDING;
+}
+
 void nodei_loop_read_close(struct cql_ports *ports, struct cql_read *read)
 {
     struct node_cluster *cluster = BASE_CONTAINER(ports, struct node_client, ports)->node->cluster;

@@ -41,7 +41,8 @@ struct node_query {
     struct node_session *session;
     struct model_schema *schema;
     struct base_slice text;
-    struct base_arena arena; /* holds the text, the syntax tree and `prepared` */
+    struct base_account account; /* of both arenas */
+    struct base_arena arena;     /* holds the text, the syntax tree and `prepared` */
     struct cql_prepared *prepared;
     struct base_arena exec_arena; /* of the latest execution */
     struct cql_exec exec;
@@ -373,7 +374,7 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
     struct cql_statement *statement;
     BASE_TRY(node_wait_ready(session, err));
     if (base_arena_copy(&query->arena, text, &query->text) != BASE_OK)
-        return base_err_no_memory(err, NULL);
+        return base_account_explain(&query->account, base_err_no_memory(err, NULL), err);
     query->schema = node_schema(session->node);
     const struct cql_context context =
         node_cql_context(session->node, get_keyspace(session), query->schema);
@@ -383,7 +384,7 @@ static int prepare(struct node_query *query, struct base_slice text, struct base
     if (rc == BASE_OK)
         rc = analyze(&a);
     query->prepared = a.prepared;
-    if (rc == BASE_OK || rc == BASE_E_NOMEM || !backend->prepare)
+    if (rc == BASE_OK || rc == BASE_E_NOMEM || query->account.refusal || !backend->prepare)
         return rc;
     query->is_foreign = true;
     return backend->prepare(session, query->text, &query->arena, &query->prepared, err);
@@ -407,8 +408,9 @@ int node_query_prepare(struct node_session *session, struct base_slice text,
     if (!query)
         return base_err_no_memory(err, NULL);
 
-    base_arena_init(&query->arena);
-    base_arena_init(&query->exec_arena);
+    query->account.budget = &session->node->statement_budget;
+    base_account_attach(&query->account, &query->arena);
+    base_account_attach(&query->account, &query->exec_arena);
     query->client.ports = (struct cql_ports){&session_ops, &session->node->cql_limits};
     query->client.node = session->node;
     query->session = session;
@@ -523,6 +525,10 @@ static void init_execution(struct node_query *query, const struct cql_value *val
     if (query->executed)
         cql_result_fini(&exec->result);
     base_arena_reset(&query->exec_arena);
+    base_account_credit(&query->account, query->account.held_bytes - query->arena.size_bytes -
+                                             query->exec_arena.size_bytes);
+    base_account_excuse(&query->account); /* unless the statement is executed here */
+    query->account.turn_max_ns = 0;
 
     *exec = (struct cql_exec){
         .arena = &query->exec_arena,
@@ -650,6 +656,7 @@ int node_query_run_for(struct node_query *query, struct node_query_client *calle
         return base_err_set(err, BASE_E_CLOSED, "this node does not belong to a cluster");
     BASE_TRY(nodei_cluster_wait(node, query->session, err));
     init_execution(query, values, value_count, options);
+    query->account.turn_max_ns = NODE_LOOP_TURN_MAX_NS;
     nodei_call_on_loop(node->cluster, &run.loop);
     return get_execution_result(query, result, err);
 }
@@ -668,6 +675,7 @@ void node_query_free(struct node_query *query)
         cql_result_fini(&query->exec.result);
     base_arena_fini(&query->exec_arena);
     base_arena_fini(&query->arena);
+    base_account_close(&query->account);
     model_schema_release(query->schema);
     free(query);
 }

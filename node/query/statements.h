@@ -6,6 +6,9 @@
 #include "cql/core/context.h"
 #include "node/cluster/service.h"
 
+/* The CPU time for which one statement may hold the event loop (base_account.turn_max_ns). */
+#define NODE_LOOP_TURN_MAX_NS UINT64_C(500000000)
+
 /* A client is the state of a connection or an internal caller that runs statements, independent of
  * its transport. */
 

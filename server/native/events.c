@@ -14,12 +14,12 @@
 #include "replication/replication.h"
 #include "server/native/native_private.h"
 
-/* A keyspace, user type or table as last reported. */
+/* A keyspace, user type or table. */
 struct serveri_object_seen {
     /* 'K' (keyspace), 'T' (type) or 't' (table). Drops are reported in reverse sort order, so the
      * contents of a keyspace are dropped before the keyspace. */
     char target;
-    struct base_slice keyspace, name; /* in events.arena */
+    struct base_slice keyspace, name; /* in the schema */
     uint64_t hash;                    /* of the definition as clients see it */
 };
 /* A member as last reported. */
@@ -34,12 +34,11 @@ struct serveri_member_seen {
 void serveri_events_clear(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
-    base_arena_fini(&e->arena);
+    model_schema_release(e->schema);
     free(e->members);
     e->members = NULL;
     e->member_count = e->member_cap = 0;
-    e->objects = NULL;
-    e->object_count = 0;
+    e->schema = NULL;
     e->has_baseline = false;
 }
 
@@ -81,39 +80,41 @@ static int hash_table_definition(const struct model_table *table, struct base_bu
     return base_buf_end(text);
 }
 
-/* A list of the objects of one schema, under construction. */
+/* The objects of a schema that another one does not share. */
 struct object_list {
-    struct base_arena arena;
     struct serveri_object_seen *objects;
-    size_t count;
+    size_t count, cap;
     struct base_buf text; /* scratch space for the definition being hashed */
 };
 
 static int add_object(struct object_list *g, char target, struct base_slice keyspace,
                       struct base_slice name, uint64_t hash)
 {
-    struct serveri_object_seen *t = &g->objects[g->count++];
-    *t = (struct serveri_object_seen){.target = target, .hash = hash};
-    BASE_TRY(base_arena_copy(&g->arena, keyspace, &t->keyspace));
-    return base_arena_copy(&g->arena, name, &t->name);
+    BASE_TRY(base_array_reserve((void **)&g->objects, &g->cap, g->count + 1, sizeof *g->objects));
+    g->objects[g->count++] = (struct serveri_object_seen){target, keyspace, name, hash};
+    return BASE_OK;
 }
 
-static int add_keyspace(struct object_list *g, const struct model_keyspace *ks)
+/* Adds the keyspace and its types, except for what `other` shares. */
+static int add_keyspace(struct object_list *g, const struct model_keyspace *ks,
+                        const struct model_schema *other)
 {
-    uint64_t hash;
-    base_buf_reset(&g->text);
-    BASE_TRY(cql_describe_keyspace(ks, &g->text));
-    BASE_TRY(add_object(g, 'K', ks->name, (struct base_slice){0},
-                        base_checksum(g->text.data, g->text.len)));
+    const struct model_keyspace *same = model_schema_keyspace(other, ks->name);
+    if (!same || same->name.data != ks->name.data) {
+        base_buf_reset(&g->text);
+        BASE_TRY(cql_describe_keyspace(ks, &g->text));
+        BASE_TRY(add_object(g, 'K', ks->name, (struct base_slice){0},
+                            base_checksum(g->text.data, g->text.len)));
+    }
+
     for (size_t i = 0; i < ks->type_count; i++) {
+        const struct model_user_type *type = model_schema_type(other, ks->name, ks->types[i].name);
+        if (type && type->type == ks->types[i].type)
+            continue;
         base_buf_reset(&g->text);
         BASE_TRY(cql_describe_type(&ks->types[i], &g->text));
         BASE_TRY(add_object(g, 'T', ks->name, ks->types[i].name,
                             base_checksum(g->text.data, g->text.len)));
-    }
-    for (size_t i = 0; i < ks->table_count; i++) {
-        BASE_TRY(hash_table_definition(ks->tables[i], &g->text, &hash));
-        BASE_TRY(add_object(g, 't', ks->name, ks->tables[i]->name, hash));
     }
     return BASE_OK;
 }
@@ -127,23 +128,25 @@ static int compare_objects(const void *a_, const void *b_)
     return c ? c : base_slice_compare(a->name, b->name);
 }
 
-/* Collects all schema objects, sorted. On success the caller must free g->arena. */
-static int collect_objects(struct object_list *g, const struct model_schema *schema)
+/* Fills a zeroed list, sorted. The caller frees g->objects, even after a failure. */
+static int collect_objects(struct object_list *g, const struct model_schema *schema,
+                           const struct model_schema *other)
 {
-    size_t count = 0;
-    for (size_t i = 0; i < schema->keyspace_count; i++)
-        count += 1 + schema->keyspaces[i].type_count + schema->keyspaces[i].table_count;
-    *g = (struct object_list){0};
-    base_arena_init(&g->arena);
+    int rc = BASE_OK;
     base_buf_init(&g->text, 64u << 20);
-    g->objects = base_arena_alloc(&g->arena, (count + 1) * sizeof *g->objects);
-    int rc = g->objects ? BASE_OK : BASE_E_NOMEM;
     for (size_t i = 0; i < schema->keyspace_count && rc == BASE_OK; i++)
-        rc = add_keyspace(g, &schema->keyspaces[i]);
+        rc = add_keyspace(g, &schema->keyspaces[i], other);
+
+    struct model_schema_position at = {0};
+    for (const struct model_table *table;
+         rc == BASE_OK && (table = model_schema_next_unshared(schema, other, &at));) {
+        uint64_t hash;
+        if ((rc = hash_table_definition(table, &g->text, &hash)) == BASE_OK)
+            rc = add_object(g, 't', table->keyspace, table->name, hash);
+    }
+
     base_buf_fini(&g->text);
-    if (rc != BASE_OK)
-        base_arena_fini(&g->arena);
-    else if (g->count)
+    if (rc == BASE_OK && g->count)
         qsort(g->objects, g->count, sizeof *g->objects, compare_objects);
     return rc;
 }
@@ -168,15 +171,15 @@ static const struct serveri_object_seen *find_object(const struct serveri_object
 }
 
 /* Pushes the drops in reverse order, and then the creations and updates. */
-static void push_schema_differences(struct serveri_native *native, const struct object_list *now)
+static void push_schema_differences(struct serveri_native *native, const struct object_list *before,
+                                    const struct object_list *now)
 {
-    struct serveri_native_events *e = &native->events;
-    for (size_t i = e->object_count; i-- > 0;)
-        if (!find_object(now->objects, now->count, &e->objects[i]))
-            push_schema_change(native, "DROPPED", &e->objects[i]);
+    for (size_t i = before->count; i-- > 0;)
+        if (!find_object(now->objects, now->count, &before->objects[i]))
+            push_schema_change(native, "DROPPED", &before->objects[i]);
     for (size_t i = 0; i < now->count; i++) {
         const struct serveri_object_seen *old =
-            find_object(e->objects, e->object_count, &now->objects[i]);
+            find_object(before->objects, before->count, &now->objects[i]);
         if (!old)
             push_schema_change(native, "CREATED", &now->objects[i]);
         else if (old->hash != now->objects[i].hash)
@@ -190,25 +193,22 @@ static void publish_schema_changes(struct serveri_native *native)
 {
     struct serveri_native_events *e = &native->events;
     struct node_cluster *cluster = native->node->cluster;
-    const struct model_schema *schema = repl_schema(cluster->repl);
-    struct object_list now;
-
-    if (e->has_baseline && schema->epoch == e->schema_epoch)
+    struct model_schema *schema = repl_schema(cluster->repl);
+    struct object_list before = {0}, now = {0};
+    if (schema == e->schema)
         return;
-    if (collect_objects(&now, schema) != BASE_OK) {
+
+    if (!e->schema || (collect_objects(&before, e->schema, schema) == BASE_OK &&
+                       collect_objects(&now, schema, e->schema) == BASE_OK)) {
+        push_schema_differences(native, &before, &now);
+        model_schema_release(e->schema);
+        e->schema = model_schema_acquire(schema);
+    } else {
         base_logf(native->node->log, BASE_LOG_WARN,
                   "cannot notify clients of a schema change: out of memory");
-        return;
     }
-
-    if (e->has_baseline)
-        push_schema_differences(native, &now);
-
-    base_arena_fini(&e->arena);
-    e->arena = now.arena;
-    e->objects = now.objects;
-    e->object_count = now.count;
-    e->schema_epoch = schema->epoch;
+    free(before.objects);
+    free(now.objects);
 }
 
 /* Members. */

@@ -246,7 +246,6 @@ static int open_listener(struct node *node, struct serveri_native **out, struct 
     base_buf_init(&native->receive, RECEIVE_SIZE);
     base_buf_init(&native->spare_assembly, DECODED_MAX);
     base_buf_init(&native->spare_plain, DECODED_MAX);
-    base_arena_init(&native->events.arena);
 
     struct net_stream_server_config config = server_config(node);
     config.ctx = native;

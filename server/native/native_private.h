@@ -23,6 +23,7 @@
 
 #include <sys/queue.h>
 
+#include "base/budget.h"
 #include "base/container/hash_table.h"
 #include "cql/wire/wire.h"
 #include "features/auth/auth.h"
@@ -140,6 +141,7 @@ struct serveri_native_request {
     size_t arena_at_start;              /* bytes of `arena` that do not count as a result */
     struct base_buf body;               /* a copy, as the receive buffer is shared */
     struct base_arena arena;            /* for parsing and execution */
+    struct base_account account;        /* of `arena`, once the request is bound */
     struct base_buf rows, paging_state; /* buffers for the result */
     struct cql_exec exec;
     bool started;    /* `exec` is in progress */
@@ -409,6 +411,8 @@ void serveri_queue_abandon(struct serveri_native_conn *conn);
 /* A request of at least this many bytes is parsed and evaluated on the offload thread
  * (node/cluster/offload.h). This much CQL text takes one or two milliseconds. */
 #define SERVERI_LONG_REQUEST (16u << 10)
+/* The CPU time for which such a request may hold the offload thread. */
+#define SERVERI_OFFLOAD_TURN_MAX_NS UINT64_C(10000000000)
 /* Decodes and starts a QUERY, PREPARE, EXECUTE or BATCH message that arrived while the session had
  * `keyspace`. If a request begins, it takes *permit and leaves it empty. */
 void serveri_request_handle(struct serveri_native_conn *conn, struct cql_message *message,
@@ -496,13 +500,9 @@ void serveri_request_pool_free(struct serveri_native *native);
 /* The listener. */
 
 struct serveri_member_seen; /* events.c */
-struct serveri_object_seen;
 /* The schema and members as they were last reported to registered clients. */
 struct serveri_native_events {
-    uint64_t schema_epoch;
-    struct serveri_object_seen *objects; /* schema objects as last reported, sorted */
-    size_t object_count;
-    struct base_arena arena;             /* holds the schema objects */
+    struct model_schema *schema;         /* holds a reference; may be NULL */
     struct serveri_member_seen *members; /* identified by host id */
     size_t member_count, member_cap;
     bool has_baseline; /* a state has been recorded to compare against */

@@ -28,6 +28,7 @@
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/cluster/service.h"
+#include "node/query/statements.h"
 #include "server/native/native_private.h"
 
 void serveri_prepared_cache_init(struct serveri_prepared_cache *cache, size_t size_bytes_max)
@@ -314,7 +315,16 @@ int serveri_prepared_make(struct node *node, struct base_slice text, struct base
     p->keyspace = base_slice(texts + text.len, keyspace.len);
     p->summary = cql_summarize(p->text, p->keyspace);
 
+    /* The cache limits the plan's memory afterwards. Only a short text is prepared on the loop. */
+    struct base_account account = {node_get_statement_budget(node),
+                                   .turn_max_ns = text.len < SERVERI_LONG_REQUEST
+                                                      ? NODE_LOOP_TURN_MAX_NS
+                                                      : SERVERI_OFFLOAD_TURN_MAX_NS};
+    base_account_attach(&account, &p->arena);
     int rc = fill_prepared(p, node, err);
+    p->arena.account = NULL;
+    base_account_close(&account);
+
     if (rc != BASE_OK)
         serveri_prepared_release(p);
     else
@@ -376,7 +386,7 @@ static struct serveri_prepared *reprepare(struct serveri_prepared_cache *cache, 
         return reprepared;
     }
     serveri_prepared_release(reprepared);
-    old->is_invalidated = rc != BASE_E_NOMEM;
+    old->is_invalidated = rc != BASE_E_NOMEM && rc != BASE_E_OVERLOADED;
     return NULL;
 }
 

@@ -159,6 +159,8 @@ void serveri_request_end(struct serveri_native_request *r)
     serveri_limits_count_admitted(conn, -1);
 
     recycle_buffer(&r->body);
+    r->arena.account = NULL;
+    base_account_close(&r->account);
     if (r->arena.size_bytes > LARGE_BYTES)
         free_arena_in_background(conn, &r->arena);
     else if (r->arena.size_bytes > KEEP_BYTES)
@@ -390,6 +392,11 @@ static int init_exec(struct serveri_native_request *r, struct base_err *err)
 static int bind_and_start(struct serveri_native_request *r, enum cql_progress *progress,
                           struct base_err *err)
 {
+    /* Relayed and pushed requests carry encoded rows, and have limits of their own. */
+    if (!r->arena.account && !r->is_relayed && !r->is_push)
+        base_account_attach(&r->account, &r->arena);
+    base_account_begin_turn(&r->account);
+
     const int rc = r->is_relayed ? serveri_relay_prepare(r, err)
                    : r->is_push  ? serveri_push_prepare(r, err)
                                  : prepare_texts(r, err);
@@ -501,7 +508,10 @@ static enum cql_progress defer_refresh(struct cql_ports *ports, struct cql_refre
 static void run_offloaded(struct node_offload_job *job)
 {
     struct offloaded *offloaded = BASE_CONTAINER(job, struct offloaded, job);
-    offloaded->rc = bind_and_start(offloaded->request, &offloaded->progress, &offloaded->err);
+    struct serveri_native_request *r = offloaded->request;
+    r->account.turn_max_ns = SERVERI_OFFLOAD_TURN_MAX_NS;
+    offloaded->rc = bind_and_start(r, &offloaded->progress, &offloaded->err);
+    r->account.turn_max_ns = NODE_LOOP_TURN_MAX_NS;
 }
 
 /* Performs the deferred operation on the event loop. Deferred reads are not performed here: their
@@ -635,6 +645,7 @@ static void drive_request(struct serveri_native_request *r, bool ended)
             return;
         }
         unbind(r);
+        base_account_excuse(&r->account); /* until it is bound again */
         ended = false;
     }
 }
@@ -686,6 +697,8 @@ struct serveri_native_request *serveri_request_begin(struct serveri_native_conn 
     r->options = (struct cql_query_options){0};
     r->batch = (struct cql_batch_request){0};
     r->charged_bytes = r->response_charged_bytes = 0;
+    r->account = (struct base_account){node_get_statement_budget(native->node),
+                                       .turn_max_ns = NODE_LOOP_TURN_MAX_NS};
 
     serveri_limits_charge(conn, SERVERI_POOL_REQUESTS, &r->charged_bytes,
                           serveri_request_estimate_bytes(m) + SERVERI_REQUEST_OVERHEAD);

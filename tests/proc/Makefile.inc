@@ -14,6 +14,7 @@ script_tests += \
 	tests/proc/monitor_test \
 	tests/proc/move_test \
 	tests/proc/moving_reads_test \
+	tests/proc/statement_limits_test \
 	tests/proc/caches_test \
 	tests/proc/certificates_test \
 	tests/proc/change_logs_test \

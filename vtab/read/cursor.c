@@ -188,6 +188,8 @@ static inline void cursor_detach(struct cursor *c)
     BASE_ASSERT(c->site->cursor_count > 0); /* README.md, invariant 1 */
     c->site->cursor_count--;
     release_kept_reads(c);
+    if (c->request.account.held_bytes)
+        vtabi_request_release(&c->request);
 
     c->outcomes.confirmed_at = 0;
     if (c->execution.trail)

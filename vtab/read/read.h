@@ -2,6 +2,7 @@
 #ifndef VTAB_READ_READ_H
 #define VTAB_READ_READ_H
 
+#include "base/budget.h"
 #include "model/columnar/vectors.h"
 #include "model/row/rank.h"
 #include "model/row/times.h"
@@ -101,7 +102,8 @@ struct vtabi_request {
     size_t part_count, part_cap;
     struct model_range *ranges; /* PARTITION plan: the slices of every partition */
     size_t range_count, range_cap;
-    bool whole_partitions; /* PARTITION plan: read whole partitions, without slices */
+    bool whole_partitions;       /* PARTITION plan: read whole partitions, without slices */
+    struct base_account account; /* is charged for the keys and slices of a product */
 
     /* The remaining members are used only while the request is built. */
     struct vtabi_value_list *lists; /* by key column */
@@ -113,6 +115,8 @@ struct vtabi_request {
 };
 void vtabi_request_init(struct vtabi_request *request);
 void vtabi_request_fini(struct vtabi_request *request);
+/* Returns the request's memory to the node's budget. Call it before the site may close. */
+void vtabi_request_release(struct vtabi_request *request);
 /* Chooses the plan for the following calls of vtabi_request_build(), which borrow all three. */
 void vtabi_request_prepare(struct vtabi_request *request, const struct vtabi_table *table,
                            const struct vtabi_binding *binding, const struct vtabi_plan *plan);

@@ -51,6 +51,22 @@ void vtabi_request_fini(struct vtabi_request *request)
     *request = (struct vtabi_request){0};
 }
 
+void vtabi_request_release(struct vtabi_request *request)
+{
+    const struct vtabi_request old = *request;
+    base_account_close(&request->account);
+    if (old.account.held_bytes <= BASE_ACCOUNT_FREE_BYTES)
+        return;
+
+    vtabi_request_fini(request);
+    vtabi_request_init(request);
+    request->table = old.table;
+    request->schema = old.schema;
+    request->plan = old.plan;
+    request->has_products = old.has_products;
+    request->whole_partitions = old.whole_partitions;
+}
+
 /* Adds the key that occupies request->keys from offset `at` to the end to the keys to read. */
 static inline int add_part(struct vtabi_request *request, size_t at, size_t pkey_len)
 {
@@ -311,10 +327,15 @@ static bool tuple_next(struct vtabi_request *request, size_t first, size_t n)
     return false;
 }
 
-static int fail_too_many_keys(struct base_err *err)
+/* Charges combination number `count`, which takes `bytes` and ends the buffer `all`. */
+static int charge_combination(struct vtabi_request *request, size_t count, size_t bytes,
+                              const struct base_buf *all, struct base_err *err)
 {
-    return base_err_set(err, BASE_E_LIMIT, "the query's IN lists produce more than %u combinations",
-                        PRODUCT_MAX);
+    if (count > PRODUCT_MAX || all->len > VTABI_BUF_MAX / 2)
+        return base_err_set(err, BASE_E_LIMIT,
+                            "the query's IN lists produce more than %zu combinations", count - 1);
+    return base_account_explain(&request->account, base_account_charge(&request->account, bytes),
+                                err);
 }
 
 /* Partitions. */
@@ -342,9 +363,11 @@ static inline int add_partition(struct vtabi_request *request, size_t n, struct 
 static int build_partition_keys(struct vtabi_request *request, size_t n, struct base_err *err)
 {
     for (bool more = tuple_first(request, 0, n); more; more = tuple_next(request, 0, n)) {
+        const size_t at = request->keys.len;
         BASE_TRY(add_partition(request, n, err));
-        if (request->part_count > PRODUCT_MAX)
-            return fail_too_many_keys(err);
+        BASE_TRY(charge_combination(request, request->part_count,
+                                    request->keys.len - at + sizeof *request->parts, &request->keys,
+                                    err));
     }
     return BASE_OK;
 }
@@ -555,8 +578,10 @@ __attribute__((noinline)) static int build_slices(struct vtabi_request *request,
             rc = BASE_OK;
             continue;
         }
-        if (rc == BASE_OK && ++count > PRODUCT_MAX)
-            rc = fail_too_many_keys(err);
+        if (rc == BASE_OK && ++count > 1)
+            rc = charge_combination(
+                request, count, request->bounds.len - at + sizeof *spans + sizeof *request->ranges,
+                &request->bounds, err);
     }
 
     if (rc == BASE_OK)
@@ -606,6 +631,8 @@ __attribute__((noinline)) static int build_products(struct vtabi_request *reques
                            sizeof *request->lists) != BASE_OK)
         return base_err_no_memory(err, NULL);
 
+    base_account_close(&request->account);
+    request->account.budget = node_get_statement_budget(request->table->site->node);
     request->span_count = 0;
     for (size_t i = 0; i < count; i++)
         BASE_TRY(fill_value_list(request, request->schema, i, argv[i], err));

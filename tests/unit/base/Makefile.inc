@@ -1,6 +1,7 @@
 # The unit tests of base/.
 c_tests += \
 	tests/unit/base/assert_locked_test \
+	tests/unit/base/budget_test \
 	tests/unit/base/bytes_test \
 	tests/unit/base/compress_test \
 	tests/unit/base/container/container_test \
