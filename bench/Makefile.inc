@@ -13,6 +13,7 @@ EXTRA_DIST += \
 	bench/conditions \
 	bench/dataframes \
 	bench/follow \
+	bench/growth \
 	bench/instructions \
 	bench/joinbench \
 	bench/joins \
