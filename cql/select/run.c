@@ -94,6 +94,23 @@ static void build_read_command(struct cqli_select_run *run, size_t step, struct 
     }
 }
 
+static void request_next_row(struct cqli_select_run *run, struct cqli_select_slot *slot)
+{
+    const struct cql_port_ops *ops = run->exec->ports->ops;
+    slot->state = CQLI_SLOT_PENDING;
+    if (ops->read_next(run->exec->ports, &slot->read) == CQL_DONE)
+        slot->state = CQLI_SLOT_READY;
+}
+
+/* Repeats the requests that a port has deferred without opening their reads. Otherwise later steps
+ * would be opened before these, and could keep the memory for which they wait. */
+static void request_deferred_rows(struct cqli_select_run *run)
+{
+    for (size_t step = run->step; step < run->opened; step++)
+        if (slot_of(run, step)->state == CQLI_SLOT_IDLE && !slot_of(run, step)->read.state)
+            request_next_row(run, slot_of(run, step));
+}
+
 /* Consumes rows until the page is complete or a read must wait. */
 static enum cql_progress drive(struct cqli_select_run *run);
 static void ready(struct cql_read *read)
@@ -105,16 +122,10 @@ static void ready(struct cql_read *read)
     if (slot != slot_of(run, run->step))
         return;
     base_account_begin_turn(run->exec->arena->account);
+    if (!read->state)
+        request_deferred_rows(run);
     if (drive(run) == CQL_DONE)
         cqli_exec_finish(run->exec);
-}
-
-static void request_next_row(struct cqli_select_run *run, struct cqli_select_slot *slot)
-{
-    const struct cql_port_ops *ops = run->exec->ports->ops;
-    slot->state = CQLI_SLOT_PENDING;
-    if (ops->read_next(run->exec->ports, &slot->read) == CQL_DONE)
-        slot->state = CQLI_SLOT_READY;
 }
 
 /* Returns true if the statement should let other clients run before its next row. */
