@@ -281,6 +281,7 @@ struct evaluator {
         struct base_slice path, value;
     } * elements;
     size_t element_count, element_cap;
+    size_t condition_count, visits; /* see count_visits() */
 };
 
 static int report_corrupt_row(struct evaluator *eval)
@@ -427,6 +428,31 @@ static int evaluate_operand(struct evaluator *eval, const struct model_condition
     return BASE_OK;
 }
 
+/* Refuses conditions that would walk through large collections too often. An evaluation cannot
+ * yield, and invariant 3 rules out a limit on its time. A coordinator takes INVALID, unlike LIMIT,
+ * as proof that nothing was written. */
+static int count_visits(struct evaluator *eval, const struct model_condition *c,
+                        const struct model_type *type, struct base_slice row)
+{
+    enum { FREE_CONDITIONS = 32, VISITS_MAX = 16 << 20, FROZEN_ELEMENT_BYTES = 8 };
+    if (++eval->condition_count <= FREE_CONDITIONS || row.len == 0)
+        return BASE_OK;
+
+    const bool is_listed = row.data == eval->listed_row;
+    if (!is_listed)
+        BASE_TRY(list_elements(eval, row));
+    if (!is_listed || !model_type_is_multicell(type) || c->element == MODEL_CONDITION_WHOLE)
+        eval->visits += eval->element_count;
+    if (model_type_is_collection(type) && !model_type_is_multicell(type))
+        eval->visits += row.len / FROZEN_ELEMENT_BYTES;
+
+    if (eval->visits <= VISITS_MAX)
+        return BASE_OK;
+    return base_err_set(eval->err, BASE_E_INVALID,
+                        "the IF conditions visit too many elements of collections: "
+                        "use fewer conditions");
+}
+
 /* Evaluates a condition on a column of `row`, which is empty if the row does not exist. The
  * condition holds if any of its operands matches. */
 static int evaluate_column(struct evaluator *eval, const struct model_condition *c,
@@ -437,6 +463,7 @@ static int evaluate_column(struct evaluator *eval, const struct model_condition 
     struct base_slice value;
     bool is_null;
     BASE_ASSERT(column);
+    BASE_TRY(count_visits(eval, c, column->type, row));
     const struct model_type *type = compared_type(c, column->type);
     base_buf_reset(&eval->scratch);
     int rc = find_value(eval, c, column->type, row, &value, &is_null);
