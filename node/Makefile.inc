@@ -246,6 +246,8 @@ libnode_la_SOURCES = \
 	node/session/sync.c \
 	node/session/sync.h \
 	node/session/txn.c \
+	node/session/upsert.c \
+	node/session/upsert.h \
 	node/session/write_checks.c \
 	node/session/write_checks.h \
 	node/system/annotations.c \

@@ -113,6 +113,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/grouping.c \
 	vtab/sqlite/grouping.h \
 	vtab/sqlite/header.h \
+	vtab/sqlite/inserts.c \
+	vtab/sqlite/inserts.h \
 	vtab/sqlite/peek.c \
 	vtab/sqlite/peek.h \
 	vtab/sqlite/row_counts.h \
@@ -134,6 +136,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/write_barrier.h \
 	vtab/write/cells.c \
 	vtab/write/constraints.c \
+	vtab/write/column_lists.c \
+	vtab/write/defaults.c \
 	vtab/write/insert_checks.c \
 	vtab/write/keys.c \
 	vtab/write/update.c \

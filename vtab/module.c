@@ -39,9 +39,20 @@
 
 static void writer_for_each_buffer(struct vtabi_writer *writer, void (*apply)(struct base_buf *buf))
 {
-    struct base_buf *bufs[] = {&writer->value,      &writer->pk,        &writer->pkey,
-                               &writer->ckey,       &writer->originals, &writer->row,
-                               &writer->static_row, &writer->mutation,  &writer->old_key};
+    struct base_buf *bufs[] = {&writer->value,
+                               &writer->pk,
+                               &writer->pkey,
+                               &writer->ckey,
+                               &writer->originals,
+                               &writer->row,
+                               &writer->static_row,
+                               &writer->mutation,
+                               &writer->old_key,
+                               &writer->columns.lists,
+                               &writer->columns.merged,
+                               &writer->columns.text,
+                               &writer->deferred.mutations,
+                               &writer->deferred.is_default};
 
     for (size_t i = 0; i < BASE_COUNT(bufs); i++)
         apply(bufs[i]);
@@ -59,6 +70,7 @@ static void table_free(struct vtabi_table *table)
         at = &(*at)->next;
     *at = table->next;
 
+    vtabi_end_statement_rows(table, true);
     vtabi_txn_leave(table);
     vtabi_cursor_free(table->spare_cursor);
 
@@ -89,6 +101,7 @@ static struct vtabi_table *table_new(struct vtabi_host *host, const char *const 
     base_arena_init(&table->arena);
     base_arena_init(&table->constraint_arena);
     table->writer = (struct vtabi_writer *)(table + 1);
+    *table->writer = (struct vtabi_writer){0};
     writer_for_each_buffer(table->writer, writer_buf_init);
     base_buf_init_shared(&table->writer->mutation, VTABI_BUF_MAX);
 
@@ -738,6 +751,7 @@ static int module_sync(sqlite3_vtab *vtab)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     if (!table->write_usage.began_ns && table->write_usage.rows)
         vtabi_usage_begin(&table->write_usage, table->site);
+    vtabi_end_statement_rows(table, false);
     return vtabi_txn_sync(vtab);
 }
 
@@ -754,10 +768,29 @@ static int module_commit(sqlite3_vtab *vtab)
 static int module_rollback(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
+    vtabi_end_statement_rows(table, true);
     const int rc = vtabi_txn_rollback(vtab);
     table->write_usage.has_failed = true;
     vtabi_usage_end(&table->write_usage, table, "write", NULL);
     return rc;
+}
+
+static int module_savepoint(sqlite3_vtab *vtab, int level)
+{
+    vtabi_end_statement_rows((struct vtabi_table *)vtab, false);
+    return vtabi_txn_savepoint(vtab, level);
+}
+
+static int module_release(sqlite3_vtab *vtab, int level)
+{
+    vtabi_end_statement_rows((struct vtabi_table *)vtab, false);
+    return vtabi_txn_release(vtab, level);
+}
+
+static int module_rollback_to(sqlite3_vtab *vtab, int level)
+{
+    vtabi_end_statement_rows((struct vtabi_table *)vtab, true);
+    return vtabi_txn_rollback_to(vtab, level);
 }
 
 /* Implements xUpdate. SQLite does not call xBegin for a table that was created in the current
@@ -837,9 +870,9 @@ static const struct {
             .xCommit = module_commit,
             .xRollback = module_rollback,
             .xRename = module_rename,
-            .xSavepoint = vtabi_txn_savepoint,
-            .xRelease = vtabi_txn_release,
-            .xRollbackTo = vtabi_txn_rollback_to,
+            .xSavepoint = module_savepoint,
+            .xRelease = module_release,
+            .xRollbackTo = module_rollback_to,
         },
 #if SQLITE_VERSION_NUMBER < 3044000
     .xIntegrity = module_check_integrity,
@@ -876,9 +909,9 @@ static const sqlite3_module alias_module = {
     .xSync = module_sync,
     .xCommit = module_commit,
     .xRollback = module_rollback,
-    .xSavepoint = vtabi_txn_savepoint,
-    .xRelease = vtabi_txn_release,
-    .xRollbackTo = vtabi_txn_rollback_to,
+    .xSavepoint = module_savepoint,
+    .xRelease = module_release,
+    .xRollbackTo = module_rollback_to,
 };
 
 int vtabi_module_register(struct vtabi_host *host)

@@ -34,6 +34,7 @@
 #include <unistd.h>
 
 #include "base/assert_locked.h"
+#include "base/c_locale.h"
 #include "base/checksum.h"
 #include "lsm/catalog/catalog.h"
 #include "lsm/catalog/lmdb_file.h"
@@ -112,6 +113,7 @@ static int fail_key(const struct lmdb_catalog *c, struct base_slice key, int cod
 /* Reports the LMDB error `mdb` for an operation on `key`. */
 static int fail(const struct lmdb_catalog *c, struct base_slice key, int mdb, struct base_err *err)
 {
+    BASE_USE_C_LOCALE();
     return fail_key(c, key, translate_error(mdb), mdb_strerror(mdb), err);
 }
 
@@ -119,6 +121,7 @@ static int fail(const struct lmdb_catalog *c, struct base_slice key, int mdb, st
  * key. */
 static int fail_env(const struct lmdb_catalog *c, const char *what, int mdb, struct base_err *err)
 {
+    BASE_USE_C_LOCALE();
     return base_err_set(err, translate_error(mdb), "catalog %s: %s: %s", c->dir, what,
                         mdb_strerror(mdb));
 }

@@ -592,8 +592,10 @@ static bool purge_plain_cell(struct row_purger *p, struct model_cell *cell)
         return true;
     }
 
-    p->dead_cells +=
-        !(cell->flags & MODEL_CELL_COMPLEX_DELETION) && cell->local_s >= p->purge->gc_before_s;
+    /* The NULLs of a live INSERT cost a read no more than its values do. */
+    const bool is_inserted_null = cell->ts == p->liveness.ts && p->live;
+    p->dead_cells += !(cell->flags & MODEL_CELL_COMPLEX_DELETION) && !is_inserted_null &&
+                     cell->local_s >= p->purge->gc_before_s;
     if (!can_purge(p->purge, cell->ts, cell->local_s))
         return true;
     p->changed = true;

@@ -338,7 +338,8 @@ struct model_purge {
     bool keep_newer; /* for compaction: keep dropped columns' cells that may become visible again */
     /* If not NULL, model_row_purge() adds the number of the row's tombstones, as Cassandra counts
      * them for its thresholds: one for each deleted or expired cell, or else one for a deleted or
-     * expired row. Tombstones from before `gc_before_s` do not count. */
+     * expired row. Tombstones from before `gc_before_s` do not count, nor do those with the
+     * timestamp of the row's live liveness. */
     uint64_t *tombstone_count;
 };
 /* Appends the row as it is at purge->now_s, or nothing if no content remains. Fails with CORRUPT,

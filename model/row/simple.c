@@ -104,6 +104,11 @@ ALWAYS_INLINE struct cell read_cell(const uint8_t *p, const uint8_t *end, struct
                                                      : NULL;
     if (BASE_LIKELY(len && len < end && *len < 0x80 && *len < end - len))
         return (struct cell){len + 1 + *len, *len};
+
+    /* The NULL of an INSERT has only a deletion time, which has had five bytes since 1978. */
+    if (p[1] == MODEL_CELL_DEAD && end - p >= 7 &&
+        (base_get_le32(p + 2) & 0x80808080) == 0x80808080 && p[6] - 1u < 0x0f)
+        return (struct cell){p + 7, 0};
     return read_unusual_cell(p, end, known);
 }
 

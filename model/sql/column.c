@@ -145,6 +145,47 @@ int model_sql_convert(const struct model_type *type, const struct model_sql_valu
     return rc;
 }
 
+/* Returns true if the nearest float is the number, or prints as it. */
+static bool is_float(const struct model_type *type, const struct model_sql_value *in, double n)
+{
+    uint8_t bytes[sizeof(float)], text[64];
+    struct base_buf nearest = base_buf_fixed(bytes, sizeof bytes),
+                    printed = base_buf_fixed(text, sizeof text);
+    double shortest;
+    return (float)n == n ||
+           (model_value_from_sql(type, in, &nearest, NULL) == BASE_OK &&
+            model_value_to_text(type, base_buf_view(&nearest), &printed, NULL) == BASE_OK &&
+            modeli_double_parse(base_buf_view(&printed), &shortest) && shortest == n);
+}
+
+int model_sql_check_key(const struct model_type *type, const struct model_sql_value *in,
+                        struct base_err *err)
+{
+    const bool has_us = model_sql_is_datetime_us(type);
+    double n;
+    if (model_type_is_scalar(type)) {
+        if (type->kind == MODEL_TYPE_TIMESTAMP &&
+            modeli_get_excess_ns(in) % (has_us ? 1000 : 1000000))
+            return base_err_set(
+                err, BASE_E_INVALID, "%s",
+                has_us ? "a key of DATETIME(6) cannot keep digits beyond the microsecond: remove "
+                         "them, or declare the column as TEXT"
+                       : "a key of DATETIME cannot keep digits beyond the millisecond: declare the "
+                         "column as DATETIME(6), or remove them");
+        if (type->kind == MODEL_TYPE_FLOAT && model_sql_get_number(in, &n) &&
+            !is_float(type, in, n))
+            return base_err_set(err, BASE_E_INVALID,
+                                "a key of FLOAT4 cannot keep so many digits: declare the column as "
+                                "REAL, or round the value");
+        return BASE_OK;
+    }
+    if (in->kind != MODEL_SQL_TEXT && in->kind != MODEL_SQL_JSON)
+        return BASE_OK;
+
+    BASE_AUTO_BUF(unused, SIZE_MAX / 2);
+    return convert_json(type, in->bytes, model_sql_check_key, &unused, err);
+}
+
 int model_sql_put_result_json(const struct model_type *type, struct base_slice value,
                               struct base_buf *out, struct base_err *err)
 {

@@ -28,7 +28,11 @@ BASE_MUST int model_sql_check_value(const struct model_type *type, const struct 
  * decimal or varint a REAL that is so great that SQLite may have rounded its whole part. */
 BASE_MUST int model_sql_check_strictly(const struct model_type *type,
                                        const struct model_sql_value *in, struct base_err *err);
-/* Either of these two functions. */
+/* Checks a value that model_sql_convert() has accepted for a key column. Returns INVALID if the
+ * type would drop digits of it, and so make it one key with others. */
+BASE_MUST int model_sql_check_key(const struct model_type *type, const struct model_sql_value *in,
+                                  struct base_err *err);
+/* model_sql_check_value() or model_sql_check_strictly(). */
 typedef int model_sql_check(const struct model_type *type, const struct model_sql_value *in,
                             struct base_err *err);
 

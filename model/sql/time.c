@@ -19,8 +19,7 @@ const struct model_type *model_sql_get_cql_type(const struct model_type *type)
 
 /* From SQL. */
 
-/* Returns the nanoseconds by which a valid timestamp exceeds its millisecond. */
-static int64_t get_excess_ns(const struct model_sql_value *in)
+int64_t modeli_get_excess_ns(const struct model_sql_value *in)
 {
     if (in->kind != MODEL_SQL_TEXT && in->kind != MODEL_SQL_JSON)
         return in->kind == MODEL_SQL_REAL ? (int64_t)((in->real - floor(in->real)) * 1e6) : 0;
@@ -36,7 +35,8 @@ static int64_t get_excess_ns(const struct model_sql_value *in)
 
 bool modeli_refine_timestamp(const struct model_sql_value *in, uint8_t bytes[8])
 {
-    const __int128 us = (__int128)(int64_t)base_get_be64(bytes) * 1000 + get_excess_ns(in) / 1000;
+    const __int128 us =
+        (__int128)(int64_t)base_get_be64(bytes) * 1000 + modeli_get_excess_ns(in) / 1000;
     if (us != (int64_t)us)
         return false;
 
@@ -53,7 +53,8 @@ int model_sql_locate(const struct model_type *type, const struct model_sql_value
         return BASE_OK;
 
     if (modeli_refine_timestamp(in, out->data + start)) {
-        *operand = get_excess_ns(in) % 1000 ? MODEL_OPERAND_ROUNDED_DOWN : MODEL_OPERAND_EXACT;
+        *operand =
+            modeli_get_excess_ns(in) % 1000 ? MODEL_OPERAND_ROUNDED_DOWN : MODEL_OPERAND_EXACT;
     } else {
         *operand = out->data[start] & 0x80 ? MODEL_OPERAND_BELOW_ALL : MODEL_OPERAND_ABOVE_ALL;
         out->len = start;

@@ -42,6 +42,8 @@ BASE_MUST int model_sql_from_column(const struct model_type *type, struct base_s
 BASE_MUST int model_sql_locate(const struct model_type *type, const struct model_sql_value *in,
                                enum model_operand *operand, struct base_buf *out,
                                struct base_err *err);
+/* Returns the nanoseconds by which a valid timestamp exceeds its millisecond. */
+int64_t modeli_get_excess_ns(const struct model_sql_value *in);
 /* Replaces `bytes`, the serialized timestamp to which `in` was converted, by its microseconds.
  * Returns false, and changes nothing, if they overflow. */
 BASE_MUST bool modeli_refine_timestamp(const struct model_sql_value *in, uint8_t bytes[8]);

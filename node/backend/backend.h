@@ -263,7 +263,10 @@ struct node_pages {
     struct model_partition pending;
     bool has_pending;
     struct model_dead_counts dead; /* of the read so far */
-    struct base_slice bytes;       /* of the current page, or empty */
+    /* In a raw read: the newest timestamp of any tombstones that the pages lack, MODEL_TS_NONE if
+     * they lack none, or INT64_MAX if it is unknown. */
+    int64_t omitted_us;
+    struct base_slice bytes; /* of the current page, or empty */
     /* The session's logical clock, which may be NULL, and its value when that page arrived. */
     uint64_t *clock, received_at;
     /* The first page has been received before the reader needs it, or else `failure` is set. */

@@ -58,12 +58,18 @@ static struct relayed_pages *relayed_pages_of(struct node_pages *pages)
     return BASE_CONTAINER(pages, struct relayed_pages, read.pages);
 }
 
+struct result {
+    uint8_t flags;
+    uint64_t newest_us, tombstones;
+};
+
 /* Consumes the result of one read. */
-static bool get_result(struct base_reader *in, uint8_t *is_masked, uint64_t *tombstones,
-                       struct base_slice *page)
+static bool get_result(struct base_reader *in, struct result *out, struct base_slice *page)
 {
-    return base_get_u8(in, is_masked) && base_get_varint(in, tombstones) &&
-           base_get_bytes(in, page);
+    out->newest_us = INT64_MAX;
+    return base_get_u8(in, &out->flags) &&
+           (!(out->flags & NODE_RELAY_HAS_NEWEST) || base_get_varint(in, &out->newest_us)) &&
+           base_get_varint(in, &out->tombstones) && base_get_bytes(in, page);
 }
 
 /* Appends the request for the next page of `p`. */
@@ -115,7 +121,7 @@ static int fetch_pages(struct relayed_pages *const *all, size_t count, bool wait
     for (size_t i = 0; rc == BASE_OK && count > 1 && i < count; i++) {
         const uint8_t *start = in.next;
         struct base_slice page;
-        if (!get_result(&in, &(uint8_t){0}, &(uint64_t){0}, &page))
+        if (!get_result(&in, &(struct result){0}, &page))
             rc = report_malformed(err);
         else if (page.len)
             rc = base_buf_put(&all[i]->read.responses[0], start, (size_t)(in.next - start));
@@ -224,16 +230,17 @@ static int take_page(struct node_pages *pages, struct base_slice *page, bool *mo
 
     struct base_reader in = base_reader(base_buf_view(&p->read.responses[0]));
     struct model_page_end end;
-    uint64_t tombstones;
-    uint8_t is_masked;
-    if (!get_result(&in, &is_masked, &tombstones, page))
+    struct result result;
+    if (!get_result(&in, &result, page))
         return report_malformed(err);
 
     BASE_TRY(nodei_remote_read_validate(&p->read, *page, MALFORMED, &end, err));
-    if (is_masked)
+    if (result.flags & ~NODE_RELAY_HAS_NEWEST)
         BASE_TRY(nodei_check_unmasked(p->read.session->node, p->table, &p->needs, err));
 
-    pages->dead.tombstones += tombstones;
+    pages->dead.tombstones += result.tombstones;
+    if ((int64_t)result.newest_us > pages->omitted_us)
+        pages->omitted_us = (int64_t)result.newest_us;
     *more = end.more;
     return end.more ? advance_command(p, &end, err) : BASE_OK;
 }
@@ -306,6 +313,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     p->head[1] = (uint8_t)session->policy.replica;
     p->read.command = (struct model_command){
         .cmd = *cmd,
+        .digest = stream->raw && cmd->pkey.len,
         .limits = {.rows_max = is_limited ? cmd->row_limit : PAGE_ROWS,
                    .partition_rows_max = limits_partitions ? cmd->partition_row_limit : UINT64_MAX,
                    .bytes_max = cmd->size_bytes_max},

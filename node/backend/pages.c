@@ -295,6 +295,7 @@ int node_pages_read(struct node_session *session, const struct model_table *tabl
         stream->pages->table = table;
         stream->pages->epoch = cmd->epoch;
         stream->pages->dead = (struct model_dead_counts){0};
+        stream->pages->omitted_us = MODEL_TS_NONE;
         stream->pages->recorder = stream->recorder;
         stream->pages->allows_blocks = stream->recorder && !own && !stream->raw && !table->view &&
                                        !model_table_has_counters(table);

@@ -27,7 +27,8 @@ enum node_relay_kind {
     /* Up to NODE_GROUPED_READS_MAX times: consistency u8, repl_read.replica u8, an encoded
      * model_command as `bytes` -> for each: model_transaction_read.is_masked u8, the number of
      * tombstones passed (varint), and a page of live rows as `bytes`. If a read of several fails,
-     * its page is empty. */
+     * its page is empty. If the command has `digest` set, the first byte has NODE_RELAY_HAS_NEWEST
+     * too, and is followed by the newest timestamp of the data and the tombstones (varint). */
     NODE_RELAY_READ,
     /* consistency u8, NODE_RELAY_* flags u8, condition as `bytes`, mutations -> the current rows if
      * the code is CONDITION */
@@ -42,6 +43,7 @@ enum node_relay_kind {
      * (model/database/messages.h) -> its reply */
     NODE_RELAY_LEADER,
 };
+enum { NODE_RELAY_HAS_NEWEST = 2 };
 enum {
     NODE_RELAY_LOGGED = 1,
     NODE_RELAY_LOCAL_SERIAL = 2,

@@ -47,7 +47,9 @@ static int open_checked_read(struct node_read *read, struct base_err *err)
     read->cmd.prefers_own_writes &= !session->txn.sets_writetime;
 
     /* Unlogged mode checks the rows of a scan one by one, so that there may be any number. */
-    if (is_validated && (read->cmd.pkey.len || !node_session_is_batch_unlogged(session)))
+    if (read->flags & NODEI_READ_RAW)
+        BASE_TRY(nodei_read_from_backend(read, err));
+    else if (is_validated && (read->cmd.pkey.len || !node_session_is_batch_unlogged(session)))
         BASE_TRY(nodei_read_validated(read, err));
     else
         BASE_TRY(open_recorded(read, err));
@@ -169,7 +171,9 @@ static int commit(struct node_session *session, const struct node_write_request 
 
     /* Invariant 1 of node/session/protocol.c. */
     BASE_ASSERT(!session->serial.txn_state || session->commit);
-    return nodei_check_and_write(session, write, err);
+    BASE_TRY(nodei_check_and_write(session, write, err));
+    base_buf_reset(&session->checked.defaulted);
+    return BASE_OK;
 }
 
 static bool has_read(const struct node_session *session, struct base_uuid table_id)
@@ -182,6 +186,7 @@ static void end(struct node_session *session)
     nodei_discard_validated_reads(session);
     nodei_discard_record(session);
     nodei_release_held(session);
+    base_buf_fini(&session->checked.defaulted);
 }
 
 const struct nodei_protocol nodei_protocol_checked = {

@@ -38,6 +38,7 @@
 #include "node/session/outcome.h"
 #include "node/session/protocol.h"
 #include "node/session/sql_writes.h"
+#include "node/session/upsert.h"
 
 /* One range of an observation. */
 struct span {
@@ -449,6 +450,11 @@ static int commit_partitions(struct commit *c, struct base_err *err)
 
     if (!is_checked && !nodei_has_validated_partitions(session))
         return nodei_commit_unchecked(session, c->write, err);
+    if (session->checked.defaulted.len) {
+        BASE_TRY(nodei_check_defaulted_rows(session, err));
+        c->count = 0;
+        BASE_TRY(list_partitions(c, err));
+    }
     if (is_checked)
         BASE_TRY(nodei_check_node_present(session, err));
 

@@ -464,17 +464,31 @@ static int refuse_assumed(void *ctx, struct nodei_row_digest *entry)
     return entry->columns == &nodei_unread_columns ? nodei_report_existing_row(ctx) : BASE_OK;
 }
 
-int nodei_assume_absent(struct node_session *session, struct base_uuid table_id,
-                        struct base_slice pkey, struct base_slice ckey, struct base_err *err)
+static int add_absent(struct node_session *session, struct base_uuid table_id,
+                      struct base_slice pkey, struct base_slice ckey,
+                      const struct nodei_columns *columns, struct base_err *err)
 {
     struct nodei_record *record = get_record(session);
     const uint64_t key = nodei_hash_row(nodei_hash_partition(table_id, pkey), ckey);
     if (!record || !add_table(record, table_id))
         return base_err_no_memory(err, "insert");
 
-    BASE_TRY(nodei_digests_visit(&record->rows, key, refuse_assumed, err, err));
-    return nodei_digests_add(&record->rows,
-                             (struct nodei_row_digest){key, 1, &nodei_unread_columns, 0}, err);
+    if (columns == &nodei_unread_columns)
+        BASE_TRY(nodei_digests_visit(&record->rows, key, refuse_assumed, err, err));
+    return nodei_digests_add(&record->rows, (struct nodei_row_digest){key, 1, columns, 0}, err);
+}
+
+int nodei_assume_absent(struct node_session *session, struct base_uuid table_id,
+                        struct base_slice pkey, struct base_slice ckey, struct base_err *err)
+{
+    return add_absent(session, table_id, pkey, ckey, &nodei_unread_columns, err);
+}
+
+int nodei_require_absent(struct node_session *session, struct base_uuid table_id,
+                         struct base_slice pkey, struct base_slice ckey, struct base_err *err)
+{
+    static const struct nodei_columns no_columns;
+    return add_absent(session, table_id, pkey, ckey, &no_columns, err);
 }
 
 /* Trails. */

@@ -66,6 +66,10 @@ BASE_MUST int nodei_recorder_add_page(struct nodei_recorder *recorder, struct ba
 BASE_MUST int nodei_assume_absent(struct node_session *session, struct base_uuid table_id,
                                   struct base_slice pkey, struct base_slice ckey,
                                   struct base_err *err);
+/* Does the same for a row that an unrecorded read has not found. The commit returns CONFLICT. */
+BASE_MUST int nodei_require_absent(struct node_session *session, struct base_uuid table_id,
+                                   struct base_slice pkey, struct base_slice ckey,
+                                   struct base_err *err);
 
 /* Makes the trails of the table digest the pages that they have kept, and all further rows. Call it
  * before each write to the table. Returns NOMEM, or an I/O error of a temporary file. */

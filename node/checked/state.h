@@ -10,6 +10,7 @@ struct nodei_checked_state {
     struct nodei_chunk *chunk;   /* its unfinished chunk in unlogged mode, or NULL */
     bool records_all_reads;      /* the session scans on behalf of another's transaction */
     struct nodei_validated_reads *validated; /* the reads of transactional tables, or NULL */
+    struct base_buf defaulted; /* the keys of new rows with defaults (node/session/upsert.c) */
 };
 
 #endif

@@ -87,7 +87,7 @@ const struct nodei_option nodei_options[] = {
     {"allow_all_beyond_loopback", NULL, NODEI_KIND_WORD, FIELD(allow_all_beyond_loopback), 0, 1,
      "false", bool_words,
      "`true` lets `AllowAllAuthenticator` admit every local user, and serve a non-loopback "
-     "address. Anyone who can reach the CQL port can then read and write all tables."},
+     "address. Any client that reaches the CQL port can then read and write all tables."},
     {"allow_filtering_enabled", NULL, NODEI_KIND_WORD,
      FIELD(guardrails.of[MODEL_GUARD_ALLOW_FILTERING].fail), 0, 1, "true", enabled_words,
      "Guardrail: `false` refuses queries with ALLOW FILTERING."},

@@ -2,7 +2,7 @@
  * (docs/design/membership.md#forgotten-votes).
  *
  * The file catalog/origin holds a hash of the birth times of itself and of the catalog, which no
- * copy keeps. Each start creates it anew, so that it also betrays a copy that was written over the
+ * copy keeps. Each start creates it again, so that it also reveals a copy that was written over the
  * existing files. A rename within the file system changes nothing. */
 #include <fcntl.h>
 #include <inttypes.h>

@@ -8,6 +8,7 @@
  *  3. A read of several whose page finds no room in the response fails alone. */
 #include "base/consistency.h"
 #include "cql/core/guard.h"
+#include "model/row/overwrite/overwrite.h"
 #include "node/relay/relay_private.h"
 #include "node/session/session.h"
 
@@ -29,6 +30,7 @@ struct page {
     struct model_page_writer writer;
     struct base_buf bytes; /* in the execution's arena; empty after a failure */
     struct model_dead_counts dead;
+    int64_t newest_us; /* if command.digest is set */
     struct nodei_visible visible;
 };
 
@@ -37,6 +39,20 @@ struct reads {
     size_t count, pending;
     int64_t began_us;
 };
+
+/* Raises p->newest_us to the newest timestamp in the coordinator's page. */
+static int find_newest(struct page *p)
+{
+    struct model_source *page;
+    int64_t oldest_us, newest_us;
+    BASE_TRY(model_page_open_source(p->read.page->bytes, p->read.cmd->reversed, NULL, &page,
+                                    &p->read.err));
+    const int rc = model_overwrite_find_timestamp_range(page, &oldest_us, &newest_us, &p->read.err);
+    page->ops->close(page);
+    if (rc == BASE_OK && newest_us > p->newest_us)
+        p->newest_us = newest_us;
+    return rc;
+}
 
 /* Adds the coordinator's page to the client's. */
 static int copy_live_rows(struct page *p)
@@ -53,6 +69,8 @@ static int copy_live_rows(struct page *p)
     if (!p->bytes.len)
         (void)!base_buf_reserve(&p->bytes, p->read.page->bytes.len);
 
+    if (p->command.digest)
+        BASE_TRY(find_newest(p));
     BASE_TRY(model_page_open_source(p->read.page->bytes, cmd->reversed, NULL, &page, err));
     BASE_TRY(model_merge_open(&page, 1, &options, &source, err));
     source = nodei_visible_open(&p->visible, source);
@@ -133,7 +151,10 @@ static int put_pages(struct cql_exec *exec, const struct reads *all)
 
     for (size_t i = 0; i < all->count; i++) {
         const struct page *p = all->pages[i];
-        base_buf_add_u8(&exec->result.rows, p->visible.is_masked);
+        base_buf_add_u8(&exec->result.rows,
+                        p->visible.is_masked | (p->command.digest ? NODE_RELAY_HAS_NEWEST : 0));
+        if (p->command.digest)
+            base_buf_add_varint(&exec->result.rows, (uint64_t)p->newest_us);
         base_buf_add_varint(&exec->result.rows, p->dead.tombstones);
         base_buf_add_bytes(&exec->result.rows, base_buf_view(&p->bytes));
     }
@@ -186,7 +207,7 @@ static int begin_page(struct cql_exec *exec, struct page *p)
     c->cmd.row_limit = c->limits.rows_max < PAGE_ROWS_MAX ? c->limits.rows_max : PAGE_ROWS_MAX;
     c->cmd.partition_row_limit = c->limits.partition_rows_max;
     c->cmd.size_bytes_max = c->limits.bytes_max;
-    c->cmd.live_only = c->cmd.pkey.len > 0;
+    c->cmd.live_only = c->cmd.pkey.len && !c->digest;
     c->cmd.takes_batches = c->blocks != MODEL_PAGE_BLOCKS_NONE;
 
     p->steps[1] = c->cmd;
@@ -198,6 +219,7 @@ static int begin_page(struct cql_exec *exec, struct page *p)
 
     p->exec = exec;
     p->is_open = true;
+    p->newest_us = MODEL_TS_NONE;
     nodei_visible_init(&p->visible, exec, p->read.table);
     base_buf_init_in_arena(&p->bytes, exec->arena, exec->result.rows.len_max);
 

@@ -187,6 +187,7 @@ int nodei_read_prepare(struct node_read *read, struct base_err *err)
     read->age = node->age;
     read->has_page = read->stream.values = false;
     read->stream.txn = NULL;
+    read->stream.raw = read->flags & NODEI_READ_RAW;
     read->stream.ignores_snapshot = read->flags & NODEI_READ_VIRTUAL;
     read->cmd.live_only = false; /* an attempt through the previous owner may have set it */
     if (read->cmd.now_s == 0)

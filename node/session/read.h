@@ -10,6 +10,7 @@ enum nodei_read_flag {
     NODEI_READ_RECORDED = 1,  /* a write depends on the read, so the commit must validate it */
     NODEI_READ_COMMITTED = 2, /* the read does not see the transaction's writes */
     NODEI_READ_VIRTUAL = 4,   /* the table is not in the store, so it has no snapshot */
+    NODEI_READ_RAW = 8, /* in a cluster: it is not recorded, and its stream has the tombstones */
 };
 /* Implements node_read_open_with_trail(). `flags` is a set of enum nodei_read_flag. */
 BASE_MUST int nodei_read_open(struct node_session *session, const struct model_table *table,

@@ -33,6 +33,12 @@ static void abort_transaction(struct node_session *session, int code, const char
     session->txn.aborted = true;
 }
 
+void node_txn_abort(struct node_session *session, int rc, const struct base_err *err)
+{
+    if (!session->txn.aborted)
+        abort_transaction(session, rc, base_err_message(err, rc));
+}
+
 void node_forbid_resending(struct node_session *session, int rc, const struct base_err *err)
 {
     if (session->txn.open && session->txn.count && node_session_is_batch_unlogged(session))

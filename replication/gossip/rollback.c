@@ -462,13 +462,13 @@ static void rollback_on_alive(struct repl *repl, struct base_uuid host_id)
 
 static void rollback_report(const struct repl *repl, struct base_degraded *report)
 {
-    const struct ring_member *witness =
+    const struct ring_member *peer =
         repl->rollback->detection == UNCONFIRMED ? find_unasked_witness(repl) : NULL;
-    if (witness)
+    if (peer)
         base_degraded_add(report, BASE_DEGRADED_ROLLED_BACK,
                           "the node runs on a copy of its data directory, which counts as old "
                           "until %.*s has confirmed it",
-                          BASE_SLICE_ARG(witness->address));
+                          BASE_SLICE_ARG(peer->address));
     else if (repl->rollback->detection)
         base_degraded_add(report, BASE_DEGRADED_ROLLED_BACK, "%s",
                           base_degraded_states[BASE_DEGRADED_ROLLED_BACK].cause);

@@ -152,6 +152,7 @@ slow_script_tests += \
 	tests/proc/stress_cluster_test \
 	tests/proc/tasks_test \
 	tests/proc/timestamps_test \
+	tests/proc/upsert_test \
 	tests/proc/values_test \
 	tests/proc/vector_test
 extended_script_tests += \

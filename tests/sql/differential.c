@@ -116,8 +116,8 @@ static void insert_statement(struct test *t, const char *conflict)
         diff_column_list(t, &tail, 0, diff_key_count(t));
         diff_both(&tail, ") DO UPDATE SET ");
         for (int i = diff_key_count(t); i < t->column_count; i++)
-            diff_both(&tail, "%s%s = coalesce(excluded.%s, %s)", i > diff_key_count(t) ? ", " : "",
-                      t->columns[i].name, t->columns[i].name, t->columns[i].name);
+            diff_both(&tail, "%s%s = excluded.%s", i > diff_key_count(t) ? ", " : "",
+                      t->columns[i].name, t->columns[i].name);
         diff_put(&p, "", tail.mirror);
     }
     diff_check_same(t, &p, false, true);

@@ -73,11 +73,12 @@ def insert_into(table, source, conflict=""):
 
 
 def as_upsert(table, insert, is_cql=False):
-    """Returns the equivalent of one of Ringlet's INSERTs, which merges its values into an existing row.
+    """Returns the equivalent of one of Ringlet's INSERTs, which merges the columns that it names into an existing row.
     CQL ignores ON CONFLICT ABORT."""
     if insert.startswith("INSERT OR") or (table.is_bulk and not is_cql):
         return insert
-    merges = (f"{column} = coalesce(excluded.{column}, {column})" for column in "vw" + "s" * table.has_static)
+    named = insert[insert.index("(") + 1:insert.index(")")].replace(",", " ").split()
+    merges = (f"{column} = excluded.{column}" for column in "vws" if column in named)
     return f"{insert} ON CONFLICT DO UPDATE SET {', '.join(merges)}"
 
 

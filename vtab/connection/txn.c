@@ -182,7 +182,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
     }
 
     table->joined = true;
-    table->wrote = table->may_default_ttl = table->has_statement_write = false;
+    table->wrote = table->has_statement_write = false;
     table->sync_round = 0;
     return BASE_OK;
 }
@@ -269,7 +269,8 @@ static bool is_filling_new_table(const struct vtabi_host *host)
 int vtabi_txn_note_result(const struct vtabi_table *table, int sqlite_rc)
 {
     if (sqlite_rc != SQLITE_OK && sqlite_rc != SQLITE_SCHEMA &&
-        (sqlite_rc & 0xff) != SQLITE_CONSTRAINT && is_filling_new_table(table->host))
+        ((sqlite_rc & 0xff) != SQLITE_CONSTRAINT || sqlite_rc == SQLITE_CONSTRAINT_DATATYPE) &&
+        is_filling_new_table(table->host))
         vtabi_txn_note_failed_copy(table);
     return sqlite_rc;
 }
@@ -827,7 +828,7 @@ int vtabi_txn_savepoint(sqlite3_vtab *vtab, int level)
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct vtabi_site *site = table->site;
     struct base_err err = {0};
-    table->may_default_ttl = table->has_statement_write = false;
+    table->has_statement_write = false;
     if (!table->joined || level < site->savepoint_count)
         return SQLITE_OK;
     int rc = node_txn_savepoint(site->session, level, &err);

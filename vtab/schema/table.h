@@ -139,10 +139,7 @@ struct vtabi_table {
     bool has_warned;          /* that its writes are dated ahead of the clock */
     bool may_write;           /* the read-only check passed for the current transaction */
     unsigned sync_round;      /* the site's `sync_round` at this table's last xSync, or 0 */
-    /* An INSERT reads the connection's statements only if they may have changed. The
-     * flag is cleared by xBegin and xSavepoint, one of which precedes every INSERT ... SELECT. The
-     * number is the host's `plan_count` when no changeset was being applied to the table. */
-    bool may_default_ttl;
+    /* the host's `plan_count` when no changeset was being applied to the table */
     uint64_t plan_count_without_changeset;
     /* The rows that the connection has written in all, their number when it last had the sizes
      * refreshed, and whether a join was planned since then (vtab/plan/cost.h). */

@@ -368,43 +368,69 @@ struct vtabi_limit_guess vtabi_guess_limit(sqlite3 *db, const char *table)
 
 /* Writes. */
 
-/* Advances *text past "... INTO [schema.]name" and returns the name, or an empty token. */
-static struct base_slice read_insert_target(struct base_slice *text)
+enum vtabi_event vtabi_parse_event(struct base_slice token)
 {
-    sql_skip_past(text, "into");
-    return read_name(text);
+    if (sql_is_one_of(token, "insert replace"))
+        return VTABI_EVENT_INSERT;
+    return sql_token_is(token, "update")   ? VTABI_EVENT_UPDATE
+           : sql_token_is(token, "delete") ? VTABI_EVENT_DELETE
+                                           : VTABI_EVENT_NONE;
 }
 
-/* Reads a write up to the end of its target and of an INSERT's list of columns. */
-static void parse_head(struct base_slice *text, struct vtabi_parsed_write *out)
+struct vtabi_write_head vtabi_parse_write_head(struct base_slice *text)
 {
-    const struct base_slice verb = sql_next_token(text);
-    if (sql_token_is(verb, "update") || sql_token_is(verb, "delete")) {
-        if (accept_word(text, "or"))
-            (void)sql_next_token(text);
-        (void)accept_word(text, "from");
-        out->target = read_name(text);
-        out->facts.is_direct = true;
-        return;
-    }
+    struct base_slice token = sql_next_token(text);
+    while (sql_token_is(token, ";"))
+        token = sql_next_token(text);
+    struct vtabi_write_head head = {.event = vtabi_parse_event(token),
+                                    .has_with = sql_token_is(token, "with")};
 
-    out->target = read_insert_target(text);
-    out->facts.is_insert = true;
-    out->facts.is_direct = sql_token_is(verb, "insert") || sql_token_is(verb, "replace");
+    /* The verb follows the parenthesis that ends the last common table expression. */
+    while (head.has_with && !head.event && text->len)
+        if (sql_token_is(sql_next_token(text), "(")) {
+            (void)sql_skip_parenthesized(text);
+            struct base_slice rest = *text;
+            if ((head.event = vtabi_parse_event(sql_next_token(&rest))))
+                token = sql_next_token(text);
+        }
+    if (!head.event)
+        return head;
+
+    head.policy = sql_token_is(token, "replace") ? token
+                  : accept_word(text, "or")      ? sql_next_token(text)
+                                                 : head.policy;
+    (void)accept_one_of(text, "into from");
+    head.target = sql_next_token(text);
+    if (accept_word(text, ".")) {
+        head.schema = head.target;
+        head.target = sql_next_token(text);
+    }
+    if (head.event != VTABI_EVENT_INSERT)
+        return head;
+
     if (accept_word(text, "as"))
         (void)sql_next_token(text);
-
-    if (accept_word(text, "(")) {
-        out->facts.columns = *text;
+    const bool has_list = accept_word(text, "(");
+    if (has_list) {
+        head.columns = *text;
         (void)sql_skip_parenthesized(text);
-        out->facts.columns.len -= text->len;
-
-        struct base_slice rest = *text;
-        out->facts.source =
-            accept_word(&rest, "values") ? VTABI_SOURCE_VALUES : VTABI_SOURCE_SELECT;
-    } else if (!accept_word(text, "default")) {
-        out->facts.source = VTABI_SOURCE_POSITION;
+        head.columns.len -= text->len;
     }
+    const struct base_slice next = sql_next_token(&(struct base_slice){text->data, text->len});
+    head.source = sql_token_is(next, "default")  ? VTABI_SOURCE_NONE
+                  : !has_list                    ? VTABI_SOURCE_POSITION
+                  : sql_token_is(next, "values") ? VTABI_SOURCE_VALUES
+                                                 : VTABI_SOURCE_SELECT;
+    return head;
+}
+
+bool vtabi_lists_column(const struct vtabi_write_head *insert, struct base_slice column)
+{
+    /* A comma or the closing parenthesis follows each name. */
+    for (struct base_slice list = insert->columns; list.len; (void)sql_next_token(&list))
+        if (sql_may_be_name(sql_next_token(&list), column))
+            return true;
+    return false;
 }
 
 /* Reads the rest of a write. It stops at an INSERT's second row unless RETURNING may follow, so
@@ -452,7 +478,11 @@ static const struct vtabi_parsed_write *parse_write(struct vtabi_write_cache *ca
     struct base_slice text = base_slice_str(sql);
     *entry = (struct vtabi_parsed_write){.sql = sql, .len = text.len, .has_results = has_results};
     entry->facts.has_results = has_results;
-    parse_head(&text, entry);
+    const struct vtabi_write_head head = vtabi_parse_write_head(&text);
+    entry->facts.is_insert = head.event == VTABI_EVENT_INSERT;
+    entry->facts.is_direct = head.event && !head.has_with;
+    if (entry->facts.is_insert || entry->facts.is_direct)
+        entry->target = head.target;
     parse_body(&text, entry);
     entry->len -= text.len;
     entry->hash = base_checksum(sql, entry->len + 1);
@@ -480,10 +510,8 @@ struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_ca
         /* A statement that has produced a row has finished writing. Of the others, the newest is
          * taken for the caller, but a RETURNING clause of any of them counts. */
         const bool is_finished = sqlite3_data_count(s) > 0;
-        if (is_finished) {
-            own.source = VTABI_SOURCE_NONE;
+        if (is_finished)
             own.returning.len = 0;
-        }
         if (!has_caller)
             facts = own;
         else if (!facts.returning.len)
@@ -497,15 +525,6 @@ struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_ca
     return facts;
 }
 
-enum vtabi_source vtabi_find_source(const struct vtabi_write_facts *facts, struct base_slice column)
-{
-    /* A comma or the closing parenthesis follows each name. */
-    for (struct base_slice list = facts->columns; list.len; (void)sql_next_token(&list))
-        if (sql_may_be_name(sql_next_token(&list), column))
-            return facts->source;
-    return facts->columns.len ? VTABI_SOURCE_NONE : facts->source;
-}
-
 bool vtabi_is_copying(sqlite3 *db)
 {
     for (sqlite3_stmt *s = next_running_statement(db, NULL); s; s = next_running_statement(db, s))
@@ -515,16 +534,16 @@ bool vtabi_is_copying(sqlite3 *db)
     return false;
 }
 
-bool vtabi_may_return_column(struct base_slice clause, struct base_slice column)
+bool vtabi_may_return_column(struct base_slice clause, struct base_slice column, bool is_visible)
 {
-    bool starts_item = true;
+    bool starts_item = is_visible;
     for (struct base_slice text = clause; text.len;) {
         const struct base_slice token = sql_next_token(&text);
         if ((starts_item && sql_token_is(token, "*")) || sql_may_be_name(token, column))
             return true;
         if (sql_token_is(token, "as"))
             (void)sql_next_token(&text); /* an alias or a type */
-        starts_item = sql_token_is(token, ",");
+        starts_item = is_visible && sql_token_is(token, ",");
     }
     return false;
 }
@@ -546,7 +565,7 @@ sqlite3_stmt *vtabi_find_changeset_insert(sqlite3 *db, const char *table)
 
         struct base_slice text = text_of(first);
         if (count == BASE_COUNT(patterns) &&
-            sql_may_be_name(read_insert_target(&text), base_slice_str(table)))
+            sql_may_be_name(vtabi_parse_write_head(&text).target, base_slice_str(table)))
             return first;
     }
     return NULL;
@@ -639,17 +658,8 @@ static unsigned find_in_text(struct base_slice text)
     return found;
 }
 
-/* A view, or a trigger with the name of its table. */
-struct stored_sql {
-    struct stored_sql *next;
-    bool is_trigger, is_searched;
-    struct base_slice name, sql; /* in `bytes` */
-    char bytes[];
-};
-
-/* Prepends the views and triggers of one database to *list. Returns NOMEM on failure. A database
- * that the connection's authorizer protects is skipped, which sets *is_skipped. */
-static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **list,
+/* Works like vtabi_list_stored_sql() for one database. */
+static int list_stored_sql(sqlite3 *db, const char *schema, struct vtabi_stored_sql **list,
                            bool *is_skipped)
 {
     sqlite3_stmt *query = NULL;
@@ -662,14 +672,15 @@ static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **
         const char *name = (const char *)sqlite3_column_text(query, 0);
         const char *sql = (const char *)sqlite3_column_text(query, 1);
         const size_t name_len = name ? strlen(name) : 0, sql_len = sql ? strlen(sql) : 0;
-        struct stored_sql *entry =
+        struct vtabi_stored_sql *entry =
             name && sql ? sqlite3_malloc64(sizeof *entry + name_len + sql_len) : NULL;
         if (!entry) {
             rc = SQLITE_NOMEM;
             break;
         }
 
-        *entry = (struct stored_sql){.next = *list, .is_trigger = sqlite3_column_int(query, 2)};
+        *entry =
+            (struct vtabi_stored_sql){.next = *list, .is_trigger = sqlite3_column_int(query, 2)};
         entry->name = base_slice(memcpy(entry->bytes, name, name_len), name_len);
         entry->sql = base_slice(memcpy(entry->bytes + name_len, sql, sql_len), sql_len);
         *list = entry;
@@ -681,10 +692,29 @@ static int list_stored_sql(sqlite3 *db, const char *schema, struct stored_sql **
     return rc == SQLITE_NOMEM ? BASE_E_NOMEM : BASE_OK;
 }
 
+/* A statement locks the databases whose views and triggers it uses. Reading another one could wait
+ * for a lock or start a snapshot. */
+int vtabi_list_stored_sql(sqlite3 *db, struct vtabi_stored_sql **list, bool *is_skipped)
+{
+    const char *schema;
+    for (int i = 0; (schema = vtabi_get_schema_name(db, i)); i++)
+        if (i == 1 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)
+            BASE_TRY(list_stored_sql(db, schema, list, is_skipped));
+    return BASE_OK;
+}
+
+void vtabi_free_stored_sql(struct vtabi_stored_sql *list)
+{
+    for (struct vtabi_stored_sql *next; list; list = next) {
+        next = list->next;
+        sqlite3_free(list);
+    }
+}
+
 /* The state of the search of one statement. */
 struct search {
     struct vtabi_text_query *query;
-    struct stored_sql *stored;
+    struct vtabi_stored_sql *stored;
     bool writes;           /* the statement can fire triggers */
     bool has_foreign_keys; /* their actions fire the triggers of tables that no text names */
     bool names_table;      /* a searched text names the query's table */
@@ -697,7 +727,7 @@ static void search_text(struct search *search, struct base_slice text)
     while (text.len && (search->stored || !search->names_table)) {
         const struct base_slice token = sql_next_token(&text);
         search->names_table |= sql_may_be_name(token, table);
-        for (struct stored_sql *s = search->stored; s; s = s->next) {
+        for (struct vtabi_stored_sql *s = search->stored; s; s = s->next) {
             if (s->is_searched || (s->is_trigger && !search->writes))
                 continue;
             s->is_searched =
@@ -711,7 +741,7 @@ static void search_text(struct search *search, struct base_slice text)
 /* Visits the texts of one statement. Returns false instead if it cannot use the table. */
 static bool visit_statement(struct search *search, sqlite3_stmt *statement)
 {
-    for (struct stored_sql *s = search->stored; s; s = s->next)
+    for (struct vtabi_stored_sql *s = search->stored; s; s = s->next)
         s->is_searched = false;
     search->writes = !sqlite3_stmt_readonly(statement);
     search->names_table = false;
@@ -721,7 +751,7 @@ static bool visit_statement(struct search *search, sqlite3_stmt *statement)
 
     struct vtabi_text_query *query = search->query;
     query->visit(query->ctx, text_of(statement), statement);
-    for (struct stored_sql *s = search->stored; s; s = s->next) {
+    for (struct vtabi_stored_sql *s = search->stored; s; s = s->next) {
         query->has_stored |= s->is_searched;
         if (s->is_searched)
             query->visit(query->ctx, s->sql, NULL);
@@ -732,15 +762,10 @@ static bool visit_statement(struct search *search, sqlite3_stmt *statement)
 int vtabi_visit_texts(sqlite3 *db, struct vtabi_text_query *query)
 {
     struct search search = {.query = query};
-    const char *schema;
-    int rc = BASE_OK, foreign_keys = 0;
-
-    /* A statement locks the databases whose views and triggers it uses. Reading another one could
-     * wait for a lock or start a snapshot. */
-    for (int i = 0;
-         rc == BASE_OK && !query->skips_stored && (schema = vtabi_get_schema_name(db, i)); i++)
-        if (i == 1 || sqlite3_txn_state(db, schema) != SQLITE_TXN_NONE)
-            rc = list_stored_sql(db, schema, &search.stored, &query->has_unreadable);
+    int foreign_keys = 0;
+    const int rc = query->skips_stored
+                       ? BASE_OK
+                       : vtabi_list_stored_sql(db, &search.stored, &query->has_unreadable);
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_FKEY, -1, &foreign_keys);
     search.has_foreign_keys = foreign_keys;
     query->stored = search.stored;
@@ -755,17 +780,14 @@ int vtabi_visit_texts(sqlite3 *db, struct vtabi_text_query *query)
             if ((sqlite3_data_count(s) > 0) == has_row)
                 has_caller |= visit_statement(&search, s);
 
-    for (struct stored_sql *next; search.stored; search.stored = next) {
-        next = search.stored->next;
-        sqlite3_free(search.stored);
-    }
+    vtabi_free_stored_sql(search.stored);
     return rc;
 }
 
 struct base_slice vtabi_get_view_text(const struct vtabi_text_query *query, struct base_slice token)
 {
     struct base_slice text = {0};
-    for (const struct stored_sql *s = query->stored; s; s = s->next)
+    for (const struct vtabi_stored_sql *s = query->stored; s; s = s->next)
         if (!s->is_trigger && sql_may_be_name(token, s->name))
             text = base_slice(s->sql.data, text.data ? 0 : s->sql.len);
     return text;

@@ -46,6 +46,19 @@ struct vtabi_limit_guess {
 /* Returns that estimate, with the current values of parameters. It runs no SQL. */
 struct vtabi_limit_guess vtabi_guess_limit(sqlite3 *db, const char *table);
 
+/* A view, or a trigger with the name of its table. */
+struct vtabi_stored_sql {
+    struct vtabi_stored_sql *next;
+    bool is_trigger, is_searched;
+    struct base_slice name, sql; /* in `bytes` */
+    char bytes[];
+};
+/* Prepends to *list the views and triggers that a running statement can use. It costs a query on
+ * each database in use. One that the authorizer protects is skipped, which sets *is_skipped.
+ * Returns NOMEM on failure. The caller frees the list in any case. */
+BASE_MUST int vtabi_list_stored_sql(sqlite3 *db, struct vtabi_stored_sql **list, bool *is_skipped);
+void vtabi_free_stored_sql(struct vtabi_stored_sql *list);
+
 struct vtabi_text_query {
     const char *table;
     bool includes_waiting; /* also visit the statements that seem to wait for the application */
@@ -53,9 +66,9 @@ struct vtabi_text_query {
     /* Receives a text that is valid during the call. `statement` is NULL for a view or trigger. */
     void (*visit)(void *ctx, struct base_slice text, sqlite3_stmt *statement);
     void *ctx;
-    bool has_stored;                 /* is set if a view or trigger was visited */
-    bool has_unreadable;             /* is set if those of some database could not be listed */
-    const struct stored_sql *stored; /* private */
+    bool has_stored;     /* is set if a view or trigger was visited */
+    bool has_unreadable; /* is set if those of some database could not be listed */
+    const struct vtabi_stored_sql *stored; /* private */
 };
 /* Visits the text of the statement that is reading the table, and those of the views and triggers
  * that it uses. Unless these are skipped, it costs a query on each database in use. Returns NOMEM
@@ -84,12 +97,28 @@ bool vtabi_is_builtin_extreme(sqlite3 *db, bool is_minimum);
 /* Returns true if a running write contains a SELECT. */
 bool vtabi_is_copying(sqlite3 *db);
 
+enum vtabi_event { VTABI_EVENT_NONE, VTABI_EVENT_INSERT, VTABI_EVENT_UPDATE, VTABI_EVENT_DELETE };
+/* Returns the kind of write that begins with this word. */
+enum vtabi_event vtabi_parse_event(struct base_slice token);
+
 enum vtabi_source {
-    VTABI_SOURCE_NONE,     /* the column is omitted, or the INSERT is that of a trigger */
+    VTABI_SOURCE_NONE,     /* DEFAULT VALUES, or no INSERT */
     VTABI_SOURCE_POSITION, /* the INSERT lists no columns, and so supplies all visible ones */
-    VTABI_SOURCE_VALUES,   /* INSERT INTO table(..., column, ...) VALUES ... */
-    VTABI_SOURCE_SELECT,   /* INSERT INTO table(..., column, ...) SELECT ... */
+    VTABI_SOURCE_VALUES,   /* INSERT INTO table(...) VALUES ... */
+    VTABI_SOURCE_SELECT,   /* INSERT INTO table(...) SELECT ... */
 };
+/* The beginning of a write. The slices point into its text, and are empty for what it lacks. */
+struct vtabi_write_head {
+    enum vtabi_event event;
+    bool has_with;
+    struct base_slice policy; /* the word after OR */
+    struct base_slice schema, target;
+    enum vtabi_source source;
+    struct base_slice columns; /* an INSERT's list of columns after the "(" */
+};
+/* Advances *text to the end of the target of a write and of an INSERT's list of columns. */
+struct vtabi_write_head vtabi_parse_write_head(struct base_slice *text);
+bool vtabi_lists_column(const struct vtabi_write_head *insert, struct base_slice column);
 
 /* What the running write does to one table. All members are zero unless that table is its target.
  * The slices point into the statement's text, and are valid until the calling method returns. */
@@ -105,9 +134,7 @@ struct vtabi_write_facts {
     bool is_single_row_insert; /* of one VALUES tuple, or of a SELECT without FROM and UNION */
 
     /* These describe an INSERT that is writing its rows. */
-    bool has_results; /* it returns rows before it commits */
-    enum vtabi_source source;
-    struct base_slice columns;   /* its list of columns after the "(", or empty */
+    bool has_results;            /* it returns rows before it commits */
     struct base_slice returning; /* the text after RETURNING, or empty */
 };
 
@@ -127,11 +154,8 @@ struct vtabi_write_cache {
  * visits all prepared statements of the connection to find it. This function runs no SQL. */
 struct vtabi_write_facts vtabi_classify_write(sqlite3 *db, struct vtabi_write_cache *cache,
                                               const char *table);
-/* Returns how the INSERT supplies a column. */
-enum vtabi_source vtabi_find_source(const struct vtabi_write_facts *facts,
-                                    struct base_slice column);
-/* Returns true if a RETURNING clause names the column or has the item `*`. */
-bool vtabi_may_return_column(struct base_slice clause, struct base_slice column);
+/* Returns true if a RETURNING clause names the column, or if it is visible and has the item `*`. */
+bool vtabi_may_return_column(struct base_slice clause, struct base_slice column, bool is_visible);
 
 /* Returns the INSERT that sqlite3changeset_apply() has prepared for a table of the main database,
  * or NULL. It has one parameter for each column of the changeset, and need not be running. */

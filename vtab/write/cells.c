@@ -189,7 +189,7 @@ int vtabi_check_counter_insert(struct vtabi_write *w)
     const struct vtabi_binding *binding = w->binding;
     if (!model_table_has_counters(binding->table))
         return BASE_OK;
-    if (w->conflict != SQLITE_ABORT)
+    if (w->conflict != SQLITE_ABORT || w->insert_flags & VTABI_INSERT_OR_ABORT)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT OR … is not supported on counter tables; a plain INSERT "
                             "adds to the current value",
@@ -261,15 +261,9 @@ bool vtabi_takes_default(struct vtabi_write *w, int column)
          model_check_is_not_null(vtabi_write_get_column(w, column))))
         return true;
 
-    if (!w->insert)
-        return false;
-
-    /* SQLite passes an omitted column as NULL (docs/design/sql.md). */
-    const enum vtabi_source source =
-        vtabi_find_source(vtabi_write_get_statement(w), vtabi_column_name(table, column));
-    return source == VTABI_SOURCE_NONE ||
-           (source == VTABI_SOURCE_POSITION &&
-            table->declared[column - table->first_user_column].is_hidden);
+    return w->insert && w->naming[column - table->first_user_column] != VTABI_NAMED &&
+           !(w->has_static_values &&
+             vtabi_write_get_column(w, column)->kind == MODEL_COLUMN_STATIC);
 }
 
 int vtabi_prepare_defaults(struct vtabi_write *w)
@@ -334,8 +328,7 @@ bool vtabi_is_new_value_null(struct vtabi_write *w, int column)
     return value.kind == MODEL_SQL_NULL;
 }
 
-int vtabi_serialize_new_value(struct vtabi_write *w, int column,
-                              const struct model_sql_value *value)
+static int serialize(struct vtabi_write *w, int column, const struct model_sql_value *value)
 {
     static const struct model_sql_value zero = {.kind = MODEL_SQL_INTEGER};
     const struct model_type *type =
@@ -357,12 +350,22 @@ int vtabi_serialize_new_value(struct vtabi_write *w, int column,
     const size_t start = out->len;
     BASE_TRY(
         model_sql_convert(type, value, vtabi_get_value_check(w->binding, format), out, w->err));
+    if (model_column_is_key(vtabi_write_get_column(w, column)))
+        BASE_TRY(model_sql_check_key(type, value, w->err));
 
     if (format != SQL_FORMAT_BLOB || value->kind == MODEL_SQL_BLOB)
         return BASE_OK;
     /* JSON must not store an infinity, because the BLOB that is read could not be written. */
     return model_nearest_check(MODEL_METRIC_EUCLIDEAN, type->dimension,
                                base_slice(out->data + start, out->len - start), w->err);
+}
+
+int vtabi_serialize_new_value(struct vtabi_write *w, int column,
+                              const struct model_sql_value *value)
+{
+    const int rc = serialize(w, column, value);
+    w->has_bad_value = rc == BASE_E_INVALID;
+    return rc;
 }
 
 int vtabi_wrap_write_error(const struct vtabi_write *w, int column, int rc)
@@ -417,8 +420,17 @@ static int put_counter(struct vtabi_write *w, struct model_row_builder *row, int
     return model_row_put_cell(row, &cell);
 }
 
-/* Writes one column if the statement assigns it. INSERT skips a NULL. Sets *wrote if it wrote
- * something. */
+/* Returns true if the NULL that an INSERT has for the column needs a tombstone. It does not if the
+ * row is new or is replaced as a whole. For a counter, NULL means no increment. */
+static bool clears_column(const struct vtabi_write *w, int column)
+{
+    const struct model_column *c = vtabi_write_get_column(w, column);
+    return w->naming[column - w->table->first_user_column] == VTABI_NAMED &&
+           c->type->kind != MODEL_TYPE_COUNTER &&
+           (c->kind == MODEL_COLUMN_STATIC || !(w->needs_absence || w->conflict == SQLITE_REPLACE));
+}
+
+/* Writes one column if the statement assigns it. Sets *wrote if it wrote something. */
 static int put_column(struct vtabi_write *w, struct model_row_builder *row, int column, bool *wrote)
 {
     const struct model_column *c = vtabi_write_get_column(w, column);
@@ -445,7 +457,7 @@ static int put_column(struct vtabi_write *w, struct model_row_builder *row, int 
 
     base_buf_reset(&w->writer->value);
     vtabi_get_new_value(w, column, &sql);
-    if (sql.kind == MODEL_SQL_NULL && w->insert)
+    if (sql.kind == MODEL_SQL_NULL && w->insert && !clears_column(w, column))
         return BASE_OK;
     if (sql.kind != MODEL_SQL_NULL) {
         int rc = vtabi_serialize_new_value(w, column, &sql);

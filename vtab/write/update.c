@@ -7,10 +7,10 @@
  *
  * 1. Everything is converted and built before anything is written, so a row that fails has no
  *    effect. This is necessary because SQLite opens no savepoint around single-row statements.
- * 2. INSERT writes the row marker and the non-NULL values. UPDATE writes only the cells that SET
- *    names, with the expiry time of the row that the scan found. An UPDATE that sets ttl reads the
- *    row again and writes all of it. So does an UPDATE of the key, which also deletes the old row
- *    (docs/design/sql.md).
+ * 2. INSERT writes the row marker, the columns that it names, and the defaults of a new row. UPDATE
+ *    writes only the cells that SET names, with the expiry time of the row that the scan found. An
+ *    UPDATE that sets ttl reads the row again and writes all of it. So does an UPDATE of the key,
+ *    which also deletes the old row (docs/design/sql.md).
  * 3. UPDATE ... FROM is recognized by the new key argument, which a plain UPDATE leaves unchanged.
  *    It needs the help of vtab/sqlite/update_from.h, and a savepoint of our own, because SQLite
  *    opens none for it. If SQLite knows a user column as the primary key, a plain UPDATE of that
@@ -38,12 +38,14 @@ static bool is_serial(int consistency)
     return consistency == BASE_CL_SERIAL || consistency == BASE_CL_LOCAL_SERIAL;
 }
 
-/* Returns true for INSERT OR IGNORE, OR FAIL and OR ROLLBACK, and for a plain INSERT if the primary
- * key has ON CONFLICT ABORT. The session extension too needs the error, to report a conflict. */
+/* Returns true for INSERT OR ABORT, OR IGNORE, OR FAIL and OR ROLLBACK, and for a plain INSERT if
+ * the primary key has ON CONFLICT ABORT. The session extension too needs the error, to report a
+ * conflict. */
 static bool is_conditional_insert(const struct vtabi_write *w)
 {
     return w->insert && w->conflict != SQLITE_REPLACE &&
-           (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates || w->is_from_changeset);
+           (w->conflict != SQLITE_ABORT || w->table->rejects_duplicates || w->is_from_changeset ||
+            w->insert_flags & VTABI_INSERT_OR_ABORT);
 }
 
 /* Sets the write's consistency level from the value of the hidden column. */
@@ -146,9 +148,16 @@ static int submit_if_absent(struct vtabi_write *w)
     BASE_TRY(vtabi_txn_prepare_conditional_insert(table, w->conflict, &flags, w->err));
     table->wrote = true;
     int rc = node_insert_if_absent(table->site->session, w->schema, &spec, flags, w->err);
-    if (rc == BASE_E_CONDITION)
-        return vtabi_refuse_duplicate_key(w);
-    return rc;
+    if (rc != BASE_E_CONDITION)
+        return rc;
+    if (w->insert_flags & VTABI_INSERT_OR_ABORT && w->insert_flags & VTABI_INSERT_PLAIN &&
+        !table->rejects_duplicates)
+        return base_err_set(
+            w->err, BASE_E_INVALID,
+            "%s: the row exists, and SQLite does not report which INSERT of a trigger is running, "
+            "of which only some have OR ABORT; write OR FAIL or OR ROLLBACK instead",
+            table->name);
+    return vtabi_refuse_duplicate_key(w);
 }
 
 /* Returns true if the INSERT writes only the static row: the table has static columns, and all
@@ -165,6 +174,16 @@ static bool is_static_insert(struct vtabi_write *w)
             !vtabi_is_new_value_null(w, w->binding->cells[i]))
             return false;
     return true;
+}
+
+/* Returns true if an INSERT of the static row has only NULLs, one of which it gives to a clustering
+ * column. That is a forgotten value rather than a wish to erase the static ones. */
+static bool is_all_null(struct vtabi_write *w)
+{
+    for (int i = 0; i < w->binding->cell_count; i++)
+        if (!vtabi_is_new_value_null(w, w->binding->cells[i]))
+            return false;
+    return w->naming[w->binding->clustering[0] - w->table->first_user_column] != VTABI_OMITTED;
 }
 
 /* Returns INVALID if INSERT OR REPLACE would erase the value of a column that was added after the
@@ -263,6 +282,8 @@ static int insert(struct vtabi_write *w)
     base_buf_reset(&b->originals);
     BASE_TRY(vtabi_build_key(w, is_static));
 
+    w->needs_absence = is_conditional_insert(w);
+    BASE_TRY(vtabi_choose_static_defaults(w));
     BASE_TRY(vtabi_build_static_row(w, &wrote_static));
     if (!is_static)
         BASE_TRY(vtabi_build_row(w, get_new_row_extent(w), &wrote));
@@ -270,7 +291,7 @@ static int insert(struct vtabi_write *w)
     BASE_TRY(vtabi_check_constraints(w));
     if (w->binding->has_undeclared && get_new_row_extent(w) == VTABI_REPLACING_ROW && !is_static)
         BASE_TRY(check_replaceable(w));
-    if (is_static && !wrote_static)
+    if (is_static && (!wrote_static || is_all_null(w)))
         return vtabi_refuse_missing_key(
             w, base_err_set(w->err, BASE_E_INVALID,
                             "%s: INSERT requires the clustering columns or a static column",
@@ -282,8 +303,7 @@ static int insert(struct vtabi_write *w)
             BASE_TRY(apply_cell_times(w, base_buf_view(&b->ckey), &b->row));
     }
 
-    bool condition = is_conditional_insert(w);
-    if (condition && w->has_writetime)
+    if (w->needs_absence && w->has_writetime)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s: a conditional INSERT chooses its own write time: remove writetime "
                             "or %s",
@@ -291,10 +311,11 @@ static int insert(struct vtabi_write *w)
                             w->table->rejects_duplicates ? "use INSERT OR REPLACE"
                                                          : "the OR clause");
 
+    BASE_TRY(vtabi_check_built_row(w, !w->needs_absence && w->conflict != SQLITE_REPLACE));
     BASE_TRY(put_mutation(w, base_buf_view(&b->pkey), base_buf_view(&b->ckey)));
-    if (condition)
+    if (w->needs_absence)
         return submit_if_absent(w);
-    return submit_mutations(w, 1);
+    return vtabi_has_conditional_defaults(w) ? vtabi_upsert_row(w) : submit_mutations(w, 1);
 }
 
 /* Returns true if the table's key is an INTEGER PRIMARY KEY, which the writer holds in `pk`. */
@@ -731,6 +752,11 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
     struct base_err err;
+    const struct vtabi_deferred_rows *deferred = &table->writer->deferred;
+
+    /* A function of the INSERT that has deferred these rows is writing. */
+    if (deferred->spec.mutation_count && (argc == 1 || argv[2] != deferred->first_value))
+        vtabi_end_statement_rows(table, false);
     if (argc == 1 && extend_deletion_run(table, argv[0]))
         return SQLITE_OK;
 
@@ -782,5 +808,11 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
         node_txn_has_duplicate(table->site->session))
         rc = vtabi_refuse_duplicate_key(&w);
     int sqlite_rc = vtabi_report_status(vtab, rc, &err);
+
+    /* A conflict clause would apply to the code of a STRICT table, which ignores that clause. */
+    if (!w.sqlite_rc && w.has_bad_value)
+        return vtabi_note_code(w.conflict == SQLITE_ABORT || w.conflict == SQLITE_REPLACE
+                                   ? SQLITE_CONSTRAINT_DATATYPE
+                                   : SQLITE_MISMATCH);
     return w.sqlite_rc ? w.sqlite_rc : sqlite_rc;
 }

@@ -5,6 +5,38 @@
 #include "vtab/read/read.h"
 #include "vtab/sqlite/statement.h"
 
+/* How an INSERT treats a column. The values of several possible INSERTs are combined by OR. */
+enum vtabi_naming { VTABI_NAMED = 1, VTABI_OMITTED = 2, VTABI_IN_DOUBT = 3 };
+enum vtabi_insert_flag {
+    VTABI_INSERT_OR_ABORT = 1,
+    VTABI_INSERT_BY_POSITION = 2, /* it has no list of columns */
+    VTABI_INSERT_SELECTS_TTL = 4, /* INSERT INTO table(..., ttl, ...) SELECT ... */
+    VTABI_INSERT_OMITS_DEFAULT = 8,
+    VTABI_INSERT_PLAIN = 16, /* it has no OR clause */
+};
+
+/* The columns that the latest statement's INSERTs name (column_lists.c). */
+struct vtabi_column_lists {
+    struct base_buf lists, merged;
+    struct base_buf text; /* a prefix of the statement's text that decides `lists`, or empty */
+    uint64_t epoch;       /* of the schema */
+    /* The statement and its first register. They are only compared, as they may have been freed. */
+    const void *statement, *first_value;
+    int step_count, prepare_count; /* the statement's counters, unless it is direct */
+    bool is_direct;                /* it is itself the only INSERT */
+    bool has_results;
+    bool is_pinned;          /* it is still running */
+    unsigned unpinned_count; /* of the rows since the last savepoint */
+};
+
+/* Rows that wait for the lookup which decides about their defaults (defaults.c). */
+struct vtabi_deferred_rows {
+    struct base_buf mutations, is_default; /* as node_upsert_rows() takes them */
+    struct model_write spec;
+    struct vtabi_binding *binding; /* a reference, or NULL */
+    const void *first_value;       /* identifies the statement */
+};
+
 /* Scratch buffers for building a write. They are reused to avoid allocation. `pk` is the serialized
  * partition key, `pkey` the token and that key in comparable form, and `ckey` the clustering key.
  * `originals` holds the clustering values as written if `ckey` does not preserve them, as for the
@@ -13,6 +45,8 @@ struct vtabi_writer {
     struct base_buf value, pk, pkey, ckey, originals, row, static_row, mutation;
     struct base_buf old_key;            /* ringlet_key of the row to change */
     struct vtabi_write_facts statement; /* see vtabi_write_get_statement() */
+    struct vtabi_column_lists columns;
+    struct vtabi_deferred_rows deferred;
 };
 
 /* The state of one xUpdate call. */
@@ -23,8 +57,14 @@ struct vtabi_write {
     struct vtabi_writer *writer; /* the table's scratch buffers */
     sqlite3_value **argv;        /* the new row's values by declared column; NULL for DELETE */
     bool insert;
-    bool is_classified;      /* writer->statement describes this call */
-    bool is_from_changeset;  /* it is an INSERT of sqlite3changeset_apply() */
+    bool is_classified;     /* writer->statement describes this call */
+    bool is_from_changeset; /* it is an INSERT of sqlite3changeset_apply() */
+    unsigned insert_flags;  /* a set of enum vtabi_insert_flag */
+    const uint8_t *naming;  /* INSERT: an enum vtabi_naming for each user column */
+    bool may_be_in_doubt;   /* one may be VTABI_IN_DOUBT */
+    bool needs_absence;     /* the INSERT fails or does nothing if the row exists */
+    bool has_static_values; /* the partition is known to have some, so static defaults are unused */
+    bool has_bad_value;     /* the error is that a column's type refuses a value */
     struct base_slice image; /* UPDATE ... FROM: the row as the statement read it, or empty */
     bool has_ttl;            /* an UPDATE assigns the hidden column */
     bool has_writetime;      /* the statement gives the hidden column a value */
@@ -152,9 +192,34 @@ BASE_MUST int vtabi_set_write_times(struct vtabi_write *w);
 
 /* insert_checks.c. */
 
-/* Returns INVALID if a default would be missing from the INSERT's RETURNING clause. Sets
- * w->is_from_changeset. */
+/* Calls vtabi_find_named_columns(), and sets w->is_from_changeset. Returns INVALID if the order of
+ * the columns matters but is unknown. */
 BASE_MUST int vtabi_check_insert(struct vtabi_write *w);
+/* Returns INVALID if RETURNING would show something else than the built row will read as, or if the
+ * row depends on a column that is VTABI_IN_DOUBT. `is_blind` says that it may merge into an
+ * existing row. */
+BASE_MUST int vtabi_check_built_row(struct vtabi_write *w, bool is_blind);
+
+/* column_lists.c. */
+
+/* Sets w->naming and w->insert_flags for an INSERT. Returns NOMEM on failure. */
+BASE_MUST int vtabi_find_named_columns(struct vtabi_write *w);
+
+/* defaults.c. */
+
+/* Sets w->has_static_values if the INSERT, whose key has been built, omits a static column with a
+ * default. Returns the error of a read. */
+BASE_MUST int vtabi_choose_static_defaults(struct vtabi_write *w);
+/* Returns true if the built row has defaults that must not replace the values of an existing
+ * row. */
+bool vtabi_has_conditional_defaults(const struct vtabi_write *w);
+/* Writes the built mutation of such a row, or defers it. */
+BASE_MUST int vtabi_upsert_row(struct vtabi_write *w);
+/* Must be called whenever a statement may have ended: for each savepoint and the end of the
+ * transaction. Unpins the column lists, and writes the deferred rows or, if `is_undone`, discards
+ * them. SQLite would answer an error of xRelease by rolling back silently, so an error aborts the
+ * session's transaction instead, and the next write or COMMIT reports it. */
+void vtabi_end_statement_rows(struct vtabi_table *table, bool is_undone);
 
 /* update.c: implements xUpdate. */
 

@@ -43,30 +43,13 @@ static int inherit_expiry(struct vtabi_write *w)
     return BASE_OK;
 }
 
-static bool is_selected(struct vtabi_write *w, const char *column)
-{
-    return vtabi_find_source(vtabi_write_get_statement(w), base_slice_str(column)) ==
-           VTABI_SOURCE_SELECT;
-}
-
-/* Returns true for an INSERT ... SELECT that names ttl. Its NULL is what a permanent row reads as,
- * and only the statement's text distinguishes it from an omitted column (docs/design/sql.md). */
-static bool selects_ttl(struct vtabi_write *w)
-{
-    struct vtabi_table *table = w->table;
-    table->may_default_ttl =
-        table->may_default_ttl || (!is_selected(w, "ringlet_ttl") &&
-                                   !(table->hidden[VTABI_TTL][1] >= 0 && is_selected(w, "ttl")));
-    return !table->may_default_ttl;
-}
-
 /* Sets the write's expiry times from the hidden column. Without it, an UPDATE keeps those that
  * exist, and the table's default applies to the rest. */
 static int set_expiry(struct vtabi_write *w)
 {
     sqlite3_value *value = vtabi_get_hidden_value(w, VTABI_TTL);
     int64_t ttl = value ? 0 : w->schema->options.default_time_to_live_s;
-    if (ttl && w->insert && selects_ttl(w))
+    if (w->insert_flags & VTABI_INSERT_SELECTS_TTL) /* NULL is what a permanent row reads as */
         ttl = 0;
 
     if (value && sqlite3_value_type(value) != SQLITE_NULL &&

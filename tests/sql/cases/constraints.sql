@@ -21,7 +21,7 @@ UPDATE t SET c = 9, both = NULL WHERE p = 1 AND c = 5;
 UPDATE OR IGNORE t SET mustHave = nullif(c, 2) WHERE p = 1;
 UPDATE OR REPLACE t SET both = NULL, level = NULL WHERE p = 1 AND c = 5;
 SELECT * FROM t WHERE p = 1;
--- An INSERT over an existing row takes the defaults again.
+-- An INSERT over an existing row does not take the defaults again.
 INSERT INTO t(p, c, mustHave) VALUES (1, 5, 6);
 SELECT * FROM t WHERE p = 1 AND c = 5;
 -- CQL is not bound, and SQL sees and can update what it wrote.

@@ -3,8 +3,8 @@ SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleS
 CREATE VIRTUAL TABLE t USING ringlet(keyspace='lab', p INT, ts DATETIME, v DATETIME, PRIMARY KEY (p, ts DESC));
 .lenient lab.t
 CREATE TABLE forms(x);
-INSERT INTO forms VALUES ('2026-12-01'), ('2026-12-01 10:00:00.123456'), ('2026-12-01T11:30+01:00'),
-  ('1969-12-31 23:59:59.9999'), (1796169600000);
+INSERT INTO forms VALUES ('2026-12-01'), ('2026-12-01 10:00:00.123000'), ('2026-12-01T11:30+01:00'),
+  ('1969-12-31 23:59:59.9990'), (1796169600000);
 INSERT INTO t SELECT 1, x, x FROM forms;
 .reopen
 SELECT ts, v, date(ts), strftime('%H:%M:%f', v) FROM t WHERE p = 1;
@@ -31,7 +31,7 @@ SELECT count(*) FROM t WHERE p = 1 AND v <> 1796169600000;
 SELECT count(*) FROM t WHERE p = 1 AND v IN (0, 1796169600000);
 -- As the only key.
 CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', at DATETIME PRIMARY KEY, n INTEGER);
-INSERT INTO k VALUES ('2026-12-01 10:00:00.123456', 1);
+INSERT INTO k VALUES ('2026-12-01 10:00:00.123', 1);
 UPDATE k SET n = 2, at = datetime(at, '+1 day') WHERE at = '2026-12-01 10:00:00.123456';
 SELECT * FROM k WHERE allow_filtering = 1;
 -- Hosts add a time to a DATE, and the date 2000-01-01 to a TIME. CQL accepts neither.

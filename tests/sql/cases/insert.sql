@@ -3,7 +3,7 @@ SELECT ringlet_cql('CREATE KEYSPACE lab WITH replication = {''class'': ''SimpleS
 CREATE VIRTUAL TABLE r USING ringlet(keyspace='lab', a TEXT, c INT, v INT, w TEXT, PRIMARY KEY (a, c));
 .changes
 INSERT INTO r VALUES ('x', 1, 10, 'one'), ('x', 2, 20, 'two');
--- an upsert; NULL leaves the column as it is
+-- an upsert, in which NULL clears the column
 .changes
 INSERT INTO r VALUES ('x', 1, NULL, 'uno');
 SELECT * FROM r WHERE a = 'x';

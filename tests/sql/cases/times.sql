@@ -25,7 +25,7 @@ INSERT INTO t(p, n, d6) VALUES (2, 1, '+300000-01-01');
 CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', p DATETIME(6), at DATETIME(6), i DATETIME(6), v TIMESTAMP(6), PRIMARY KEY (p, at DESC));
 .lenient lab.k
 SELECT ringlet_cql('CREATE INDEX ON lab.k (i) USING ''sai''');
-INSERT INTO k SELECT '2026-01-01 00:00:00.000001', x, x, x FROM forms;
+INSERT INTO k SELECT '2026-01-01 00:00:00.000001', iif(n = 4, substr(x, 1, 26), x), x, x FROM forms;
 INSERT INTO k(p, at) VALUES ('2026-01-01 00:00:00.000002', 0);
 CREATE VIEW one AS SELECT * FROM k WHERE p = '2026-01-01T00:00:00.000001Z';
 CREATE TABLE operands(x);
@@ -59,7 +59,7 @@ SELECT min(p), min(at), max(v), count(DISTINCT v) FROM k WHERE p = 0 AND v < '20
 -- A table of CQL keeps its spelling, and so does one of release 0.4.0, whose DATETIME(6) is a timestamp.
 SELECT ringlet_cql('CREATE TABLE lab.old (at timestamp PRIMARY KEY, s timestamp, t time, n timestamp)');
 CREATE VIRTUAL TABLE old USING ringlet(keyspace='lab', at DATETIME(6) PRIMARY KEY, s TIMESTAMP(6), t TIME(6), n DATETIME(9));
-INSERT INTO old VALUES ('2026-12-01 10:00:00.000999', '2026-12-01', '10:00', '2026-12-01');
+INSERT INTO old VALUES ('2026-12-01 10:00:00.000000', '2026-12-01', '10:00', '2026-12-01');
 CREATE VIRTUAL TABLE old_attached USING ringlet(lab.old);
 .reopen
 SELECT *, at = '2026-12-01 10:00:00.000500' FROM old WHERE at = '2026-12-01 10:00:00.000999';

@@ -43,7 +43,6 @@ class Alterations:
         return ACTION, either(f"SELECT ringlet_alter({literal(text)})", text)
 
     def write(self, columns):
-        """An INSERT omits a column instead of giving it NULL, which would stand for its default."""
         rng, key = self.rng, self.spell(columns[0][0])
         values = {self.spell(name): literal(rng.choice(VALUES[type_])) for name, type_, *_ in columns[1:] if rng.random() < 0.7}
         row, chance = rng.randrange(8), rng.random()

@@ -32,6 +32,7 @@ REFUSAL = re.compile("|".join([
     "this number may have been rounded",
     "SQLite may compare without the column's type",
     "would read its own rows",  # An INSERT in a cluster reads its table again through a stored view.
+    "SQLite does not report which INSERT",  # A trigger has two for one table, with different columns or OR ABORT.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.
     "do not read it before",  # A cluster cannot repeat the reads of a transactional table that is then replaced.
 ]))
@@ -197,6 +198,7 @@ class Harness:
         self.driver.create_function(connection, "empty_as_null", empty_as_null)
         for type_ in TYPES + [COUNTER]:
             self.driver.create_function(connection, f"as_{type_.identifier}", type_.convert)
+            self.driver.create_function(connection, f"as_key_{type_.identifier}", type_.convert_key)
             if type_.order:
                 connection.create_collation(f"as_{type_.identifier}", type_.collate)
 

@@ -27,13 +27,15 @@ class Column:
     def __init__(self, name, type_, values, declaration=None):
         self.name, self.type, self.values, self.declaration = name, type_, values, declaration
         self.has_collation = type_.order is not None and declaration is None
-        self.descending = self.static = self.in_partition_key = self.not_null = False
+        self.descending = self.static = self.in_partition_key = self.in_key = self.not_null = False
         self.default = self.check = None
 
 
 class Table:
     def __init__(self, name, kind, partition, clustering, regular):
         self.name, self.kind = name, kind
+        for column in partition + clustering:
+            column.in_key = True
         self.partition, self.clustering, self.regular = partition, clustering, regular
         self.key = partition + clustering
         self.columns = self.key + regular
@@ -180,7 +182,7 @@ def model_static_column(table):
     return [
         f"CREATE TABLE {side}({partition}, s)",
         f"CREATE TRIGGER {side}_inserted AFTER INSERT ON {name} WHEN new.{first} IS NOT NULL BEGIN"
-        f" DELETE FROM {side} WHERE {new} AND new.s IS NOT NULL; {store};"
+        f" DELETE FROM {side} WHERE {new} AND new.marker = 2; {store};"
         f" DELETE FROM {name} WHERE {new} AND {first} IS NULL;"
         f" UPDATE {name} SET s = (SELECT s FROM {side} WHERE {new}) WHERE {new}; END",
         f"CREATE TRIGGER {side}_updated AFTER UPDATE OF s ON {name} WHEN new.s IS NOT old.s BEGIN"

@@ -79,6 +79,17 @@ A time is spelled in one way by the tables of SQL (NEW_TIMES), and in another by
         except (ValueError, TypeError, KeyError, OverflowError):
             return INVALID
 
+    def convert_key(self, value):
+        """A key refuses the digits that another column drops."""
+        stored = self.convert(value)
+        if stored in (None, INVALID):
+            return stored
+        if self.name == "float" and stored != float(value):
+            return INVALID
+        if self.name.startswith(("timestamp", "datetime")) and (fraction := re.search(r"\.(\d+)", str(value))):
+            return INVALID if fraction[1][6 if self.name.endswith("(6)") else 3:].strip("0") else stored
+        return stored
+
     def _sort_key(self, text):
         try:
             return 0, self.order(text)

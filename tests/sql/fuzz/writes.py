@@ -24,16 +24,21 @@ def rounds_long_numbers(column):
 
 def convert(column, expression):
     """Makes the reference convert a written value as Ringlet does."""
-    return f"{reference_only(f'as_{column.type.identifier}(')}{expression}{reference_only(')')}"
+    function = f"as_{'key_' * column.in_key}{column.type.identifier}("
+    return f"{reference_only(function)}{expression}{reference_only(')')}"
 
 
 def upsert_clause(table, columns):
-    """Returns the clause that gives a reference INSERT Ringlet's meaning: NULL leaves a column, and counters add."""
-    form = "{0} = coalesce(excluded.{0} + {0}, excluded.{0}, {0})" if table.kind == COUNTERS else \
-        "{0} = coalesce(excluded.{0}, {0})"
-    written = [column for column in table.regular if column in columns or column.default is not None]
+    """Returns the clause that gives a reference INSERT Ringlet's meaning: it writes what it names, and counters add."""
+    form = "{0} = coalesce(excluded.{0} + {0}, excluded.{0}, {0})" if table.kind == COUNTERS else "{0} = excluded.{0}"
+    written = [column for column in table.regular if column in columns]
     assignments = [form.format(column.name) for column in written] + ["marker = 1"]
     return reference_only(f" ON CONFLICT ({names(table.key)}) DO UPDATE SET {', '.join(assignments)}")
+
+
+def if_static(columns, text):
+    """Returns text for the reference if the INSERT names a static column, which it tells the model by the marker 2."""
+    return reference_only(text) * any(column.static for column in columns)
 
 
 class WriteBuilder(QueryBuilder):
@@ -76,19 +81,19 @@ class WriteBuilder(QueryBuilder):
     # INSERT.
 
     def convert_inserted(self, column, expression):
-        """Like convert(), but empty text is NULL unless the type is text, and a trigger's NULL takes the default."""
+        """Like convert(), but empty text is NULL unless the type is text."""
         if column.type.name not in ("text", "ascii"):
             expression = f"{reference_only('empty_as_null(')}{expression}{reference_only(')')}"
-        if column.default is not None and self.trigger_row:
-            expression = f"{reference_only('coalesce(')}{expression}{reference_only(f', {literal(column.default)})')}"
         return convert(column, expression)
 
     def begin_insert(self, table):
         """Returns the columns, the text before the rows and the text after them."""
         conflict = "" if table.kind == COUNTERS else self.pick(INSERT_CONFLICTS)
         columns = table.key + (table.regular if self.random() < 0.6 else self.pick_some(table.regular, 3))
-        head = f"INSERT{conflict} INTO {table.name}({names(columns)}"
-        is_upsert = conflict in ("", " OR ABORT") and not table.rejects_duplicates
+        is_upsert = not conflict and not table.rejects_duplicates
+        if is_upsert and self.schema.features.uses_cql:  # Its transactions use last_write_wins, where a default overwrites.
+            columns += [column for column in table.regular if column.default is not None and column not in columns]
+        head = f"INSERT{conflict} INTO {table.name}({names(columns)}{if_static(columns, ', marker')}"
         return columns, head, upsert_clause(table, columns) if is_upsert else ""
 
     def insert_values(self, table, row_count=None):
@@ -100,7 +105,7 @@ class WriteBuilder(QueryBuilder):
             suspect = self.pick(columns) if self.random() < 0.06 and not row_count else None
             values = ", ".join([self.value(table, column, 0.7 * (column is suspect), self.convert_inserted)
                                 for column in columns])
-            rows.append(f"({values}{ringlet_only(', 86400') * ttl})")
+            rows.append(f"({values}{if_static(columns, ', 2')}{ringlet_only(', 86400') * ttl})")
         text = "".join(optional(row + ", ") for row in rows[:-1]) + rows[-1]
         return WRITE, f"{head}{ringlet_only(', ttl') * ttl}) VALUES {text}{tail}"
 
@@ -115,7 +120,7 @@ class WriteBuilder(QueryBuilder):
                 required.append(f"length({partner}) > 0")  # Neither NULL nor empty.
             values.append(self.convert_inserted(column, partner) if partner else
                           self.value(table, column, conversion=self.convert_inserted))
-        return WRITE, (f"{head}) SELECT {', '.join(values)} FROM {source.clause} WHERE"
+        return WRITE, (f"{head}) SELECT {', '.join(values)}{if_static(columns, ', 2')} FROM {source.clause} WHERE"
                        f" {self.where(source, required=required)} ORDER BY {self.total_order(source)}"
                        f" LIMIT {self.pick([2, 5, 20])}{tail}")
 
@@ -123,8 +128,8 @@ class WriteBuilder(QueryBuilder):
         """Copies all rows of a table that has the same columns."""
         values = ", ".join(self.convert_inserted(column, column.name) for column in table.columns)
         tail = "" if table.rejects_duplicates else upsert_clause(table, table.columns)
-        return WRITE, (f"INSERT INTO {table.name}({names(table.columns)}) SELECT {values} FROM {source.name}"
-                       f" WHERE allow_filtering = 1{tail}")
+        return WRITE, (f"INSERT INTO {table.name}({names(table.columns)}{if_static(table.columns, ', marker')})"
+                       f" SELECT {values}{if_static(table.columns, ', 2')} FROM {source.name} WHERE allow_filtering = 1{tail}")
 
     # UPDATE and DELETE.
 
