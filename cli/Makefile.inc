@@ -1,7 +1,7 @@
 # cli/: the program, build/ringlet
 bin_PROGRAMS += ringlet
 ringlet_CPPFLAGS = $(AM_CPPFLAGS) $(EDIT_CFLAGS) $(SQLITE_CFLAGS)
-ringlet_LDADD = libvtab.la libsql.la liboffline.la librepository.la $(NODE_LIBS) $(EDIT_LIBS) $(SQLITE_LIBS) -lm
+ringlet_LDADD = libvtab.la liboffline.la librepository.la $(NODE_LIBS) $(EDIT_LIBS) $(SQLITE_LIBS) -lm
 ringlet_SOURCES = \
 	cli/backup/backup.c \
 	cli/backup/backup_private.h \

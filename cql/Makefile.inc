@@ -90,6 +90,7 @@ libcql_la_SOURCES = \
 	cql/modify/mutations.c \
 	cql/modify/operation.c \
 	cql/modify/result.c \
+	cql/modify/row_conditions.c \
 	cql/modify/rows.c \
 	cql/modify/rows.h \
 	cql/modify/run.c \

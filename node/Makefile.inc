@@ -265,7 +265,7 @@ libnode_la_SOURCES = \
 libnode_la_CPPFLAGS = $(AM_CPPFLAGS) $(YAML_CFLAGS)
 libnode_la_LIBADD = $(YAML_LIBS)
 # Libraries for a program that contains a node.
-NODE_LIBS = libserver.la libpages.la libpagesprotocol.la \
+NODE_LIBS = libserver.la libsql.la libpages.la libpagesprotocol.la \
 	libadmin.la libpush.la libbackup.la libcdc.la libauth.la libdriver.la libnode.la \
 	libreplication.la libnet.la libcql.la libcatalog.la liblsm.la libring.la libmodel.la libbase.la
 EXTRA_DIST += \

@@ -60,7 +60,7 @@ slow_tests += $(slow_c_tests) $(slow_script_tests)
 extended_tests += $(extended_script_tests)
 
 # Every test program links the same archives, from which the linker takes only what it needs.
-test_libraries = tests/lib/libtest.a tests/lib/libcli.a libcapi.la libvtab.la libsql.la liboffline.la librepository.la \
+test_libraries = tests/lib/libtest.a tests/lib/libcli.a libcapi.la libvtab.la liboffline.la librepository.la \
 	$(NODE_LIBS)
 LDADD = $(test_libraries) $(EDIT_LIBS) $(SQLITE_LIBS) $(CHECK_LIBS) -ldl
 check_LIBRARIES = tests/lib/libtest.a tests/lib/libcli.a

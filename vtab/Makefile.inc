@@ -159,7 +159,7 @@ ringlet_la_SOURCES =
 ringlet_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath $(pkglibdir) \
 	-export-symbols-regex '^(sqlite3_)?ringlet_' \
 	-Wl,-Bsymbolic -Wl,-z,defs -Wl,-z,nodelete
-ringlet_la_LIBADD = libvtab.la libcapi.la libsql.la $(NODE_LIBS)
+ringlet_la_LIBADD = libvtab.la libcapi.la $(NODE_LIBS)
 
 # Users and tests load the extension from this path.
 ringlet.so: ringlet.la

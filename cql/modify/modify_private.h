@@ -11,6 +11,7 @@
  *   constraints.c checks the built rows against the constraints of their columns
  *   mutations.c  combines rows and deletions into one mutation per partition
  *   rows.c       validates and collects rows that a client has encoded
+ *   row_conditions.c writes such rows if they depend on the stored ones
  *   run.c        runs the state machine: read before write, write, result
  *   sequence.c   shows a write of a transaction the earlier writes to its row
  *   result.c     builds the result of a lightweight transaction (LWT)
@@ -368,6 +369,10 @@ enum cql_progress cqli_run_start(struct cql_exec *exec, const struct cqli_item *
                                  const struct cqli_expr *timestamp);
 /* Validates m->rows and adds them to run->mutations. Reports errors in the execution. */
 BASE_MUST int cqli_rows_collect(struct cqli_run *run, const struct cqli_modify *m);
+/* Returns true if the execution has collected such rows, and they depend on the stored ones. The
+ * second function then writes them, and returns like cqli_modify_start(). */
+bool cqli_rows_have_conditions(const struct cqli_run *run);
+enum cql_progress cqli_rows_write_conditionally(struct cqli_run *run);
 /* Sets exec->result and exec->rc for an LWT: the [applied] column and, if it is false, the current
  * values. This may need a read. If it returns CQL_PENDING, it calls cqli_exec_finish() itself. */
 enum cql_progress cqli_build_lwt_result(struct cqli_run *run, bool applied);

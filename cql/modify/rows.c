@@ -340,8 +340,13 @@ static int collect_row(struct validator *v, struct base_slice ckey, struct base_
 {
     struct cqli_mutations *collector = &v->update->run->mutations;
     const struct cqli_row_part *last = v->partition ? v->partition->last_row : NULL;
-    if (!v->partition || (!v->is_whole && (!ckey.len || v->partition_size > MUTATION_SIZE ||
-                                           (last && base_slice_compare(last->ckey, ckey) >= 0)))) {
+    if (!v->is_whole && (v->modify.rows->are_new || v->modify.rows->required_count)) {
+        /* A transaction has one mutation for each partition. */
+        BASE_TRY(cqli_mutations_find_or_add_partition(collector, v->modify.table, v->pkey,
+                                                      &v->partition));
+    } else if (!v->partition ||
+               (!v->is_whole && (!ckey.len || v->partition_size > MUTATION_SIZE ||
+                                 (last && base_slice_compare(last->ckey, ckey) >= 0)))) {
         BASE_TRY(
             cqli_mutations_append_partition(collector, v->modify.table, v->pkey, &v->partition));
         v->partition_size = 0;

@@ -1,6 +1,6 @@
 /* Writes of rows that a client has encoded itself, with their timestamps and expiry times. They are
  * executed like a statement (cql/exec.h), and pass the same permissions, validation, constraints
- * and guardrails. The write is unlogged, and nothing is written unless every row is accepted. */
+ * and guardrails. The write is unlogged, and nothing is written unless every row passes those. */
 #ifndef CQL_MODIFY_ROWS_H
 #define CQL_MODIFY_ROWS_H
 
@@ -32,6 +32,13 @@ struct cql_rows {
     /* If the node dates its own writes to the table ahead of its clock, that time takes the clock's
      * place in the limit on timestamps. */
     int64_t write_us;
+    /* Conditions on the stored rows, for which the write uses transactions. Other rows may have
+     * been written if one fails. With `are_new`, a stored row must have the same row marker, which
+     * shows that it is an earlier copy. A live row that lacks one of the `required` regular
+     * columns, which ascend by ID, must exist. The rows of a partition must then ascend. */
+    bool are_new;
+    const struct model_column **required;
+    size_t required_count;
     /* The execution sets these once it has accepted the rows. */
     bool has_rows;
     int64_t ts_max_us;

@@ -432,6 +432,8 @@ static enum cql_progress continue_run(struct cqli_run *run)
     if (run_items(run, &rc) == CQL_PENDING)
         return CQL_PENDING;
     run->exec->rc = rc;
+    if (rc == BASE_OK && run->item_count == 1 && cqli_rows_have_conditions(run))
+        return cqli_rows_write_conditionally(run);
     return rc == BASE_OK ? write_all(run) : CQL_DONE;
 }
 

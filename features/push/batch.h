@@ -2,7 +2,7 @@
  *
  * A batch is the first bound value of a QUERY message with the text PUSH_BATCH_REQUEST. The result
  * has one row with one blob, which is empty if the batch was written, and otherwise gives the
- * reason for which its rows are at fault. Nothing was written then, and a second row may list
+ * reason for which its rows are at fault. Those were not written, and a second row may list
  * those rows (cql_rows.faults). Any other failure is an error
  * of the native protocol, and a server that does not know the request returns a syntax error.
  *

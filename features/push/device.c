@@ -136,8 +136,10 @@ bool pushi_get_change(struct base_reader *in, struct pushi_change *out)
     if (!model_mutation_decode(in, &m) || !model_mutation_check(&m))
         return false;
 
-    *out = (struct pushi_change){
-        .pkey = m.pkey, .row = m.static_row, .is_backfill = model_uuid_is_zero(m.table_id)};
+    *out = (struct pushi_change){.pkey = m.pkey,
+                                 .row = m.static_row,
+                                 .is_backfill = model_uuid_is_zero(m.table_id),
+                                 .is_new = base_uuid_equal(m.table_id, NODE_OUTBOX_NEW_ROW_ID)};
     return out->row.len || (m.row_count && model_mutation_next_row(&m.rows, &out->ckey, &out->row));
 }
 

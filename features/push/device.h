@@ -115,7 +115,9 @@ BASE_MUST int pushi_read_tail(struct pushi_device *device, struct node_outbox_ta
 /* One change in an entry or among the rejects. `ckey` is empty for the static row. */
 struct pushi_change {
     struct base_slice pkey, ckey, row;
-    bool is_backfill; /* see node/outbox/row_effect.h */
+    bool is_backfill, is_new; /* see node/outbox/row_effect.h */
+    /* While a pass sends a new row: the change that deletes it again, or NULL. */
+    struct pushi_change *deletion;
 };
 /* Consumes and validates an encoded mutation of one row. Returns false if it is malformed. */
 BASE_MUST bool pushi_get_change(struct base_reader *in, struct pushi_change *out);

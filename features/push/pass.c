@@ -43,6 +43,8 @@ struct pass {
     struct pushi_dates dates;
     struct base_buf batch, row, copy_position;
     size_t batch_count;
+    bool retains;             /* its deletions, for a resend */
+    bool has_new_rows;        /* that the target must check */
     bool is_backfill;         /* all of the step's entries have backfills, and otherwise none has */
     struct base_buf withheld; /* rows of the batch that are set aside unsent, as a list of faults */
     int64_t retry_position;   /* of the next row that is set aside and is to be sent again */
@@ -68,6 +70,12 @@ static int continue_step(const struct pass *p)
     return p->batch.len < p->step_bytes ? BASE_OK : PUSHI_STOP;
 }
 
+static int put_change(const struct pass *p, const struct pushi_change *c, struct base_buf *out)
+{
+    return node_put_row_change(out, c->is_new ? NODE_OUTBOX_NEW_ROW_ID : p->device.table->id,
+                               c->pkey, c->ckey, c->row);
+}
+
 static int add_dated(struct pass *p, struct pushi_change change)
 {
     /* A row that is already old enough for --keep makes a scan due. */
@@ -76,11 +84,10 @@ static int add_dated(struct pass *p, struct pushi_change change)
         stats.ts_max <= p->next.freed_upto_us)
         p->next.freed_upto_us = 0;
 
+    change.is_new &= p->contact.rejects_duplicates;
+    p->has_new_rows |= change.is_new;
     p->batch_count++;
-    return base_err_explain(
-        p->err,
-        node_put_row_change(&p->batch, p->device.table->id, change.pkey, change.ckey, change.row),
-        "push");
+    return base_err_explain(p->err, put_change(p, &change, &p->batch), "push");
 }
 
 static int add_undated(struct pass *p, struct pushi_change change)
@@ -109,7 +116,9 @@ static int add_existing(void *pass, const struct model_live_row *row)
 {
     struct pass *p = pass;
     BASE_TRY(add_unrecorded(p, (struct pushi_change){.pkey = row->pkey, .row = row->static_row}));
-    BASE_TRY(add_unrecorded(p, (struct pushi_change){row->pkey, row->ckey, row->row, false}));
+    BASE_TRY(
+        add_unrecorded(p, (struct pushi_change){row->pkey, row->ckey, row->row,
+                                                .is_new = p->dating.origin == PUSHI_FIRST_COPY}));
     return continue_step(p);
 }
 
@@ -219,9 +228,9 @@ static int add_reject(void *pass, int64_t position, struct base_slice data)
 
 struct merger {
     struct pass *pass;
-    const struct pushi_change *change;
-    struct base_buf versions; /* an array of slices */
-    struct base_buf faults;   /* of the latest push_target_send() */
+    struct pushi_change first; /* the earliest change of the row that is being merged */
+    struct base_buf versions;  /* an array of slices */
+    struct base_buf faults;    /* of the latest push_target_send() */
     struct base_arena arena;
 };
 
@@ -232,33 +241,44 @@ static int compare_changes(const void *a, const void *b)
     return order ? order : base_slice_compare(x->ckey, y->ckey);
 }
 
-/* Moves the row that is set aside under the keys of m->change to its versions. */
+/* Keeps the changes of one row in the order of the batch. */
+static int compare_versions(const void *a, const void *b)
+{
+    const struct pushi_change *x = a, *y = b;
+    const int order = compare_changes(x, y);
+    return order ? order : (x->row.data > y->row.data) - (x->row.data < y->row.data);
+}
+
+/* Moves the row that is set aside under the keys of m->first to its versions. */
 static int take_reject(void *merger, int64_t position, struct base_slice data)
 {
     struct merger *m = merger;
     struct pushi_change stored;
     struct base_slice reason;
-    if (!pushi_decode_reject(data, &reason, &stored) || compare_changes(&stored, m->change) != 0)
+    if (!pushi_decode_reject(data, &reason, &stored) || compare_changes(&stored, &m->first) != 0)
         return BASE_E_CORRUPT;
 
     m->pass->next.rejected_rows--;
     m->pass->next.rejected_bytes -= (int64_t)data.len;
     pushi_add_deletion(&m->pass->device, NODE_OUTBOX_REJECTS, position, position + 1);
     BASE_TRY(base_arena_copy(&m->arena, stored.row, &stored.row));
+    m->first.row = stored.row;
+    m->first.is_new = stored.is_new;
     return base_buf_put(&m->versions, &stored.row, sizeof stored.row);
 }
 
-/* Adds one row for each key of `changes`, which are sorted. */
+/* Adds one row for each key of `changes`, which are sorted. If a new row has been deleted again,
+ * its insertion precedes that, because only the target knows whose row the deletion would hit. */
 static int add_merged(struct merger *m, const struct pushi_change *changes, size_t count)
 {
     struct pass *p = m->pass;
     for (size_t i = 0; i < count;) {
-        m->change = &changes[i];
+        m->first = changes[i];
         base_buf_reset(&m->versions);
-        for (; i < count && compare_changes(m->change, &changes[i]) == 0; i++)
+        for (; i < count && compare_changes(&m->first, &changes[i]) == 0; i++)
             BASE_TRY(base_buf_put(&m->versions, &changes[i].row, sizeof changes[i].row));
 
-        const int64_t position = pushi_hash_keys(m->change->pkey, m->change->ckey);
+        const int64_t position = pushi_hash_keys(m->first.pkey, m->first.ckey);
         if (p->device.state.rejected_rows)
             BASE_TRY(pushi_read_outbox(&p->device, NODE_OUTBOX_REJECTS, position, position + 1,
                                        take_reject, m, p->err));
@@ -267,8 +287,14 @@ static int add_merged(struct merger *m, const struct pushi_change *changes, size
         BASE_TRY(model_row_merge((void *)m->versions.data,
                                  m->versions.len / sizeof(struct base_slice), MODEL_DELETION_NONE,
                                  &p->row));
-        BASE_TRY(add_dated(p, (struct pushi_change){m->change->pkey, m->change->ckey,
-                                                    base_buf_view(&p->row), false}));
+        struct pushi_change merged = m->first;
+        merged.row = base_buf_view(&p->row);
+        if (merged.is_new && p->contact.rejects_duplicates && m->versions.len > sizeof merged.row &&
+            !(merged.row.data[0] & MODEL_ROW_LIVENESS) && merged.row.data[0] & MODEL_ROW_DELETION) {
+            BASE_TRY(add_dated(p, m->first));
+            merged.is_new = false;
+        }
+        BASE_TRY(add_dated(p, merged));
     }
     return BASE_OK;
 }
@@ -294,7 +320,7 @@ static int merge_batch(struct merger *m, struct pushi_change **changes)
 {
     const size_t count = m->pass->batch_count;
     BASE_TRY(copy_changes(m, changes));
-    qsort(*changes, count, sizeof **changes, compare_changes);
+    qsort(*changes, count, sizeof **changes, compare_versions);
 
     m->pass->batch_count = 0;
     base_buf_reset(&m->pass->batch);
@@ -304,14 +330,30 @@ static int merge_batch(struct merger *m, struct pushi_change **changes)
 
 /* Sending a batch. */
 
-/* Keeps a row that the target has refused, and empties change->row. */
+/* Retains the deletions of the batch, which the target has acknowledged. Those of a refused row
+ * could hit another's row in a resend. */
+static int retain_deletions(struct pass *p)
+{
+    return p->retains
+               ? base_err_explain(
+                     p->err, pushi_retain_deletions(&p->device, &p->next, base_buf_view(&p->batch)),
+                     "retain the deletions")
+               : BASE_OK;
+}
+
+/* Keeps a row that the target has refused, unless it is deleted again, and empties change->row. */
 static int set_aside(struct pass *p, struct pushi_change *change, struct base_slice reason)
 {
+    if (change->deletion) {
+        change->row.len = change->deletion->row.len = 0;
+        p->batch_count -= 2;
+        return BASE_OK;
+    }
+
     base_buf_reset(&p->row);
     base_buf_add_bytes(&p->row, reason);
     BASE_TRY(base_buf_end(&p->row));
-    BASE_TRY(
-        node_put_row_change(&p->row, p->device.table->id, change->pkey, change->ckey, change->row));
+    BASE_TRY(put_change(p, change, &p->row));
 
     pushi_add_row(&p->device, NODE_OUTBOX_REJECTS, pushi_hash_keys(change->pkey, change->ckey),
                   base_buf_view(&p->row));
@@ -350,7 +392,8 @@ static int set_listed_aside(struct pass *p, struct base_slice faults, struct pus
     return BASE_OK;
 }
 
-/* Sends merged changes, and repeats that without the rows that the target has listed as faulty. */
+/* Sends merged changes, of which all or none are new, and repeats that without the rows that the
+ * target has listed as faulty. */
 static int deliver(struct merger *m, struct pushi_change *changes, size_t count)
 {
     struct pass *p = m->pass;
@@ -358,11 +401,13 @@ static int deliver(struct merger *m, struct pushi_change *changes, size_t count)
         base_err_clear(p->err);
         base_buf_reset(&p->batch);
         for (const struct pushi_change *c = changes; c < changes + count; c++)
-            BASE_TRY(node_put_row_change(&p->batch, p->device.table->id, c->pkey, c->ckey, c->row));
+            BASE_TRY(put_change(p, c, &p->batch));
 
         bool is_row_fault;
-        const int rc = push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault,
-                                        &m->faults, p->err);
+        const int rc = (changes->is_new ? push_target_send_new : push_target_send)(
+            p->target, base_buf_view(&p->batch), &is_row_fault, &m->faults, p->err);
+        if (rc == BASE_OK)
+            BASE_TRY(retain_deletions(p));
         if (!is_row_fault)
             return rc;
 
@@ -378,14 +423,38 @@ static int deliver(struct merger *m, struct pushi_change *changes, size_t count)
     return deliver(m, changes + count / 2, count - count / 2);
 }
 
-/* Merging is necessary only where a row is at fault. */
+/* Sends the new rows among the merged changes, and then the others. */
+static int deliver_in_order(struct merger *m, struct pushi_change *changes, size_t count)
+{
+    struct pushi_change *part = base_arena_alloc(&m->arena, count * sizeof *part);
+    if (!part)
+        return BASE_E_NOMEM;
+
+    for (size_t i = 1; i < count; i++)
+        if (compare_changes(&changes[i - 1], &changes[i]) == 0)
+            changes[i - 1].deletion = &changes[i];
+
+    for (int is_new = 1; is_new >= 0; is_new--) {
+        size_t n = 0;
+        for (size_t i = 0; i < count; i++)
+            if (changes[i].is_new == is_new && changes[i].row.len)
+                part[n++] = changes[i];
+        if (n)
+            BASE_TRY(deliver(m, part, n));
+    }
+    return BASE_OK;
+}
+
+/* Merging is necessary only where a row is at fault, or is new and must be checked. */
 static int send_batch(struct pass *p)
 {
-    if (!p->device.state.rejected_rows && !p->withheld.len) {
+    if (!p->device.state.rejected_rows && !p->withheld.len && !p->has_new_rows) {
         bool is_row_fault = false;
         const int rc =
             push_target_send(p->target, base_buf_view(&p->batch), &is_row_fault, NULL, p->err);
-        if (rc == BASE_OK || !is_row_fault)
+        if (rc == BASE_OK)
+            return retain_deletions(p);
+        if (!is_row_fault)
             return rc;
         base_err_clear(p->err);
     }
@@ -401,7 +470,7 @@ static int send_batch(struct pass *p)
     if (rc == BASE_OK)
         rc = set_listed_aside(p, base_buf_view(&p->withheld), changes, &count);
     if (rc == BASE_OK && count)
-        rc = deliver(&m, changes, count);
+        rc = deliver_in_order(&m, changes, count);
     if (rc == BASE_OK)
         base_err_clear(p->err);
     else if (rc != base_err_code(p->err))
@@ -437,6 +506,7 @@ static void begin_step(struct pass *p, enum pushi_origin origin)
     base_buf_reset(&p->withheld);
     base_buf_reset(&p->batch);
     p->batch_count = p->expired_rows = p->rejected_rows = 0;
+    p->has_new_rows = p->retains = false;
 }
 
 /* Returns STALE if the table's columns are no longer those that were matched with the target's. */
@@ -525,6 +595,7 @@ static int send_entries(struct pass *p)
 {
     struct pushi_device *d = &p->device;
     begin_step(p, PUSHI_ENTRY);
+    p->retains = true;
     int rc = pushi_read_outbox(d, NODE_OUTBOX_ENTRIES, d->state.acked, d->state.round_end,
                                add_entry, p, p->err);
     if (rc == BASE_OK && p->next.acked == d->state.acked)
@@ -536,8 +607,6 @@ static int send_entries(struct pass *p)
     BASE_TRY(rc);
 
     pushi_add_deletion(d, NODE_OUTBOX_ENTRIES, 0, p->next.acked);
-    BASE_TRY(base_err_explain(p->err, pushi_retain_deletions(d, &p->next, base_buf_view(&p->batch)),
-                              "retain the deletions"));
     return end_step(p);
 }
 
@@ -579,6 +648,7 @@ static int retry_rejects(struct pass *p)
 {
     for (;;) {
         begin_step(p, PUSHI_ENTRY);
+        p->retains = true;
         BASE_TRY(pushi_read_outbox(&p->device, NODE_OUTBOX_REJECTS, p->retry_position, INT64_MAX,
                                    add_reject, p, p->err));
         if (!p->batch_count)

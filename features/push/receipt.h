@@ -31,4 +31,7 @@ struct push_response {
     int64_t oldest_us, median_us;
 };
 
+/* What a request asks for, by the number of bytes that follow its receipt. */
+enum push_request_kind { PUSH_REQUEST_PLAIN, PUSH_REQUEST_SAMPLE, PUSH_REQUEST_NEW_ROWS };
+
 #endif

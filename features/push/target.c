@@ -91,6 +91,21 @@ const char *push_target_describe(const struct push_target *t)
 
 /* Translating rows. */
 
+/* Gives a value the default TTL of the target's table, if that is shorter and the value has the
+ * device's default, which may be none. Returns true if it does. */
+static bool apply_default_ttl(const struct push_target *t, int32_t *ttl, int64_t *expires_s)
+{
+    const int32_t wanted = t->to->options.default_time_to_live_s;
+    if (!wanted || *ttl != t->from->options.default_time_to_live_s || (*ttl && *ttl <= wanted))
+        return false;
+
+    const int64_t end_s = driver_pipeline_get_time_us(&t->pipeline) / 1000000 + wanted;
+    if (!*ttl || *expires_s > end_s)
+        *expires_s = end_s < MODEL_EXPIRES_MAX ? end_s : MODEL_EXPIRES_MAX;
+    *ttl = wanted;
+    return true;
+}
+
 /* Appends the row with the target's column IDs, or nothing if it has only omitted cells. Cells that
  * expire by `dead_s` become tombstones. */
 static int map_row(struct push_target *t, struct base_slice encoded, int64_t dead_s,
@@ -101,6 +116,9 @@ static int map_row(struct push_target *t, struct base_slice encoded, int64_t dea
     if (!model_row_decode(encoded, &row))
         return BASE_E_CORRUPT;
 
+    if (row.flags & MODEL_ROW_LIVENESS && apply_default_ttl(t, &row.ttl, &row.expires_s))
+        row.flags |= MODEL_ROW_LIVENESS_TTL;
+
     size_t count = 0;
     int more;
     for (struct model_cells it = model_cells_begin(&row);
@@ -108,6 +126,8 @@ static int map_row(struct push_target *t, struct base_slice encoded, int64_t dea
         const struct model_column *column = model_table_column_by_id(t->from, cell.column);
         if (!column || !(cell.column = t->column_ids[column - t->from->columns]))
             continue;
+        if (model_cell_is_live(&cell) && apply_default_ttl(t, &cell.ttl, &cell.local_s))
+            cell.flags |= MODEL_CELL_EXPIRING;
         if ((cell.flags & MODEL_CELL_EXPIRING) && cell.local_s <= dead_s) {
             cell.flags = MODEL_CELL_DEAD;
             cell.ttl = 0;
@@ -205,7 +225,10 @@ static int send_batch(struct push_target *t, struct base_slice mutations, size_t
     uint8_t bytes[2 * sizeof t->receipt];
     struct base_buf receipt = base_buf_fixed(bytes, sizeof bytes);
     node_outbox_put_numbers(&receipt, &t->receipt, sizeof t->receipt);
-    base_buf_add(&receipt, "", t->wants_sample);
+    base_buf_add(&receipt, "\0",
+                 t->has_new_rows && count ? PUSH_REQUEST_NEW_ROWS
+                 : t->wants_sample        ? PUSH_REQUEST_SAMPLE
+                                          : PUSH_REQUEST_PLAIN);
     struct cql_value values[] = {{CQL_VALUE_SET, base_buf_view(&blob)},
                                  {CQL_VALUE_SET, base_buf_view(&receipt)}};
     const struct cql_query query = {.text = BASE_SLICE_LIT(PUSH_BATCH_REQUEST),
@@ -284,8 +307,12 @@ int push_target_begin(struct push_target *t, const struct model_table *table,
     }
 
     t->table_id = t->to->id;
-    *out = (struct push_contact){driver_pipeline_get_time_us(&t->pipeline), t->table_id,
-                                 t->response, t->takes_batches, t->to->options.gc_grace_s};
+    *out = (struct push_contact){driver_pipeline_get_time_us(&t->pipeline),
+                                 t->table_id,
+                                 t->response,
+                                 t->takes_batches,
+                                 t->rejects_duplicates,
+                                 t->to->options.gc_grace_s};
     if (out->response.write_us < out->now_us)
         out->response.write_us = out->now_us;
 
@@ -365,6 +392,15 @@ int push_target_send(struct push_target *t, struct base_slice mutations, bool *i
 
     if (rc == BASE_OK && t->response.is_lost)
         return base_err_set(err, BASE_E_INVALID, PUSH_OTHER_TABLE_MESSAGE);
+    return rc;
+}
+
+int push_target_send_new(struct push_target *t, struct base_slice mutations, bool *is_row_fault,
+                         struct base_buf *faults, struct base_err *err)
+{
+    t->has_new_rows = true;
+    const int rc = push_target_send(t, mutations, is_row_fault, faults, err);
+    t->has_new_rows = false;
     return rc;
 }
 

@@ -35,9 +35,9 @@ struct push_target_config {
     void *ctx;
     /* If not NULL, it is called once the columns of the device's table and the cluster's match in
      * CQL. An error pauses the table. It compares the SQL definitions, which features/push/ cannot
-     * parse. */
+     * parse, and reports whether the cluster's has ON CONFLICT ABORT. */
     int (*compare_tables)(const struct model_table *from, const struct model_table *to,
-                          struct base_err *err);
+                          bool *rejects_duplicates, struct base_err *err);
 };
 /* Creates a target without connecting, and copies the strings of `config`. Returns INVALID if the
  * URL is malformed or has another scheme, or NOMEM. */
@@ -60,7 +60,8 @@ struct push_contact {
     /* Its `write_us` is at least `now_us`. A server without receipts never sets `is_lost`. */
     struct push_response response;
     bool has_receipts;
-    int64_t gc_grace_s; /* of the table */
+    bool rejects_duplicates; /* new rows must be sent with push_target_send_new() */
+    int64_t gc_grace_s;      /* of the table */
 };
 
 /* Prepares to send the rows of the device's `table` to the target's table `name`, which it creates
@@ -79,7 +80,8 @@ BASE_MUST int push_target_begin(struct push_target *target, const struct model_t
  * column IDs, rows and static rows, but no partition or range deletions. They are in any order, and
  * may repeat a row. Cells of columns that `table` no longer has are omitted. Their timestamps are
  * final, and their expiry times are those of the cluster's clock. Data that has expired by the time
- * it is sent still hides older data. Repeating a call has no further effect.
+ * it is sent still hides older data. A shorter default TTL of the target's table replaces that of
+ * the device's, and counts from now. Repeating a call has no other effect than to renew that.
  *
  * OK means that all were acknowledged at the target's consistency level. After an error, any of
  * them may have been applied. *is_row_fault is set if the cause is in the rows: a constraint, a
@@ -92,6 +94,11 @@ BASE_MUST int push_target_begin(struct push_target *target, const struct model_t
  * means that all the others were acknowledged. After a row fault, the list may be incomplete. */
 BASE_MUST int push_target_send(struct push_target *target, struct base_slice mutations,
                                bool *is_row_fault, struct base_buf *faults, struct base_err *err);
+/* Works like push_target_send() for rows that the device has created. A row is also at fault if the
+ * cluster has one with its key and another row marker. */
+BASE_MUST int push_target_send_new(struct push_target *target, struct base_slice mutations,
+                                   bool *is_row_fault, struct base_buf *faults,
+                                   struct base_err *err);
 /* Returns the receipt for all that has been sent. Store it together with the progress. If the
  * cluster stops honoring it during the pass, push_target_send() returns INVALID. */
 struct push_receipt push_target_get_receipt(const struct push_target *target);

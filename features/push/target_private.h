@@ -13,7 +13,7 @@ struct push_target {
     const char *description;
     int consistency;
     int (*compare_tables)(const struct model_table *from, const struct model_table *to,
-                          struct base_err *err);
+                          bool *rejects_duplicates, struct base_err *err);
     struct driver_pipeline pipeline;
     struct base_arena arena; /* is reset by each call */
 
@@ -33,7 +33,9 @@ struct push_target {
     const struct model_table *from, *to;
     char name[MODEL_NAME_LEN_MAX + 1]; /* of `to` */
     struct base_uuid table_id;         /* that push_target_begin() has reported */
+    bool rejects_duplicates;           /* `to` has ON CONFLICT ABORT */
     bool wants_sample;
+    bool has_new_rows;             /* push_target_send_new() is running */
     struct push_receipt receipt;   /* the latest that the cluster has honored */
     struct push_response response; /* to the latest batch */
     uint32_t *column_ids;          /* in `to`, by index in `from`; 0 to omit the column */

@@ -349,7 +349,7 @@ static int match_table(struct push_target *t, const struct model_table *to, stru
                                 BASE_SLICE_ARG(c->name));
 
     if (t->compare_tables)
-        BASE_TRY(t->compare_tables(t->from, to, err));
+        BASE_TRY(t->compare_tables(t->from, to, &t->rejects_duplicates, err));
     t->to = to;
     return BASE_OK;
 }

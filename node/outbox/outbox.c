@@ -246,7 +246,9 @@ static int add_change(struct nodei_effects *effects, struct base_slice pkey, str
     if (!r->entry.len)
         node_outbox_put_numbers(&r->entry, &r->clocks, sizeof r->clocks);
 
-    const struct base_uuid id = effects->is_backfill ? (struct base_uuid){{0}} : effects->table->id;
+    const struct base_uuid id = effects->is_backfill ? (struct base_uuid){{0}}
+                                : effects->is_new    ? NODE_OUTBOX_NEW_ROW_ID
+                                                     : effects->table->id;
     base_buf_record(&r->entry, node_put_row_change(&r->entry, id, pkey, ckey, row));
     r->tail.row_count++;
     return r->entry.len >= ENTRY_BYTES ? end_entry(r, err)

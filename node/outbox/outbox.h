@@ -125,4 +125,7 @@ BASE_MUST static inline int node_put_row_change(struct base_buf *out, struct bas
                                          NULL, 0);
 }
 
+/* The table ID of a change that inserts a new row. That of a backfill is zero. */
+#define NODE_OUTBOX_NEW_ROW_ID ((struct base_uuid){{1}})
+
 #endif

@@ -3,6 +3,8 @@
 
 #include "lsm/lsm.h"
 #include "model/type/key.h"
+#include "node/client.h"
+#include "node/core/core.h"
 #include "node/outbox/outbox.h"
 #include "node/serial/commit_order.h"
 #include "node/session/session.h"
@@ -181,6 +183,26 @@ static bool has_timestamp(struct base_slice encoded, int64_t ts)
     return row.flags & MODEL_ROW_LIVENESS && row.row_ts == ts;
 }
 
+/* Returns true if the row has a marker, and does not replace what is stored. */
+static bool is_insert(struct base_slice row)
+{
+    return (row.data[0] & (MODEL_ROW_LIVENESS | MODEL_ROW_DELETION)) == MODEL_ROW_LIVENESS;
+}
+
+static int test_new(struct nodei_effects *e, struct meeting m, bool *is_new)
+{
+    const struct model_purge live = {.now_s = node_now_s(e->session->node), .live_only = true};
+    struct base_slice values;
+    struct base_buf row;
+    base_buf_init_in_arena(&row, &e->arena, SIZE_MAX / 2);
+
+    BASE_TRY(merge_values(e, &m.stored, m.stored.len > 0, m.cover, &values));
+    if (values.len)
+        BASE_TRY(model_row_purge(values, &live, &row, NULL, NULL));
+    *is_new = !row.len;
+    return BASE_OK;
+}
+
 static int emit_effect(struct nodei_effects *e, struct meeting m, struct base_err *err)
 {
     struct base_slice effect;
@@ -191,8 +213,11 @@ static int emit_effect(struct nodei_effects *e, struct meeting m, struct base_er
     const struct model_row_stats stats = measure(effect);
     e->is_backfill = !stats.tombstone_count && stats.ts_min == stats.ts_max &&
                      has_timestamp(m.stored, stats.ts_max);
+    if (is_insert(m.written))
+        BASE_TRY(describe_failure(test_new(e, m, &e->is_new), err));
+
     const int rc = e->emit(e, m.pkey, m.ckey, effect, err);
-    e->is_backfill = false;
+    e->is_backfill = e->is_new = false;
     return rc;
 }
 
@@ -224,7 +249,7 @@ static int add_row(struct nodei_effects *e, struct base_slice pkey, struct base_
                    struct base_slice row, struct base_err *err)
 {
     const struct model_row_stats stats = measure(row);
-    if (has_values(stats) && stats.ts_min > e->bound_us)
+    if (has_values(stats) && stats.ts_min > e->bound_us && !is_insert(row))
         return e->emit(e, pkey, ckey, row, err);
 
     const struct model_range range = {ckey, ckey};
@@ -403,7 +428,7 @@ int nodei_effects_add_group(struct nodei_effects *e, struct base_slice mutations
         if (overlay)
             rc = lsm_overlay_apply(overlay, base_slice(start, (size_t)(in.next - start)), err);
         else if (model_mutation_next_row(&m.rows, &ckey, &row))
-            rc = e->emit(e, m.pkey, ckey, row, err);
+            rc = add_row(e, m.pkey, ckey, row, err);
     }
 
     if (rc == BASE_OK && overlay)

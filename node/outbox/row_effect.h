@@ -2,7 +2,7 @@
  *
  * A partition or range deletion becomes a deletion of each row that it removes. A write that meets
  * data which is at least as new becomes the difference that it makes. A write that neither finds a
- * row nor makes one has no effect. Expiry is ignored throughout.
+ * row nor makes one has no effect. Only `is_new` considers expiry.
  *
  * The functions run before the commit is written, while it holds its locks. They return CORRUPT,
  * NOMEM, the errors of a read, and those of `emit`. */
@@ -29,6 +29,7 @@ struct nodei_effects {
     /* During `emit`: the effect only adds values with a write time that their row already has, as
      * the filling of a new column does. */
     bool is_backfill;
+    bool is_new; /* During `emit`: the effect inserts a row that the table does not have. */
     /* The rest is private. */
     struct base_arena arena; /* holds the versions of one row */
     struct base_buf start;   /* where the rest of the open range deletion begins */

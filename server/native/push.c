@@ -8,9 +8,11 @@
 #include "base/json.h"
 #include "features/push/batch.h"
 #include "model/schema/schema.h"
+#include "model/sql/text/pushed.h"
 #include "model/type/type.h"
 #include "node/client.h"
 #include "node/core/parts.h"
+#include "node/outbox/outbox.h"
 #include "server/native/native_private.h"
 
 /* The memory that a batch needs for each byte of its size: the body, the rows and the mutations. */
@@ -51,6 +53,24 @@ int serveri_push_admit(struct serveri_native_request *r, struct base_err *err)
     return BASE_OK;
 }
 
+/* Gives the rows the conditions that follow from the table's SQL definition. */
+static int set_conditions(struct serveri_native_request *r, const struct model_table *table,
+                          struct base_err *err)
+{
+    struct base_reader in = base_reader(r->options.values[1].bytes);
+    struct cql_rows *rows = &r->push->rows;
+    struct push_receipt receipt;
+    struct sql_push_rules rules;
+    BASE_TRY(sql_get_push_rules(&r->arena, table, &rules, err));
+
+    rows->are_new = rules.rejects_duplicates &&
+                    node_outbox_get_numbers(&in, &receipt, sizeof receipt) &&
+                    base_reader_left(&in) == PUSH_REQUEST_NEW_ROWS;
+    rows->required = rules.required;
+    rows->required_count = rules.required_count;
+    return BASE_OK;
+}
+
 int serveri_push_prepare(struct serveri_native_request *r, struct base_err *err)
 {
     struct push_batch *batch = r->push;
@@ -65,7 +85,7 @@ int serveri_push_prepare(struct serveri_native_request *r, struct base_err *err)
     return refusal
                ? base_err_set(err, BASE_E_INVALID, "cannot push to table %.*s.%.*s: %s",
                               BASE_SLICE_ARG(batch->keyspace), BASE_SLICE_ARG(batch->name), refusal)
-               : BASE_OK;
+               : set_conditions(r, table, err);
 }
 
 void serveri_push_finish(struct serveri_native_request *r)

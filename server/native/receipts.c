@@ -202,7 +202,7 @@ int serveri_receipt_exchange(struct serveri_native_request *r, struct base_err *
     if (!node_outbox_get_numbers(&in, &x->presented, sizeof x->presented))
         return base_err_set(err, BASE_E_INVALID, "the receipt is malformed");
     base_buf_init(&x->sample, SAMPLE_BYTES_MAX);
-    x->wants_sample = base_reader_left(&in) > 0;
+    x->wants_sample = base_reader_left(&in) == PUSH_REQUEST_SAMPLE;
 
     while (!native->receipt_issuer) {
         node_random(&native->receipt_issuer, sizeof native->receipt_issuer);

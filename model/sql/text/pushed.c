@@ -26,7 +26,7 @@ static const char *compare_column(const struct sql_declared_column *wanted,
 }
 
 int sql_compare_pushed_tables(const struct model_table *from, const struct model_table *to,
-                              struct base_err *err)
+                              bool *rejects_duplicates, struct base_err *err)
 {
     struct sql_definition device, cluster = {0};
     struct base_arena arena;
@@ -49,6 +49,38 @@ int sql_compare_pushed_tables(const struct model_table *from, const struct model
                               BASE_SLICE_ARG(column->name), problem);
     }
 
+    *rejects_duplicates = cluster.rejects_duplicates;
     base_arena_fini(&arena);
     return rc;
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    const struct model_column *const *x = a, *const *y = b;
+    return ((*x)->id > (*y)->id) - ((*x)->id < (*y)->id);
+}
+
+int sql_get_push_rules(struct base_arena *arena, const struct model_table *table,
+                       struct sql_push_rules *out, struct base_err *err)
+{
+    struct sql_definition definition;
+    BASE_TRY(sql_definition_parse_stored(arena, table, &definition, err));
+    *out = (struct sql_push_rules){
+        definition.rejects_duplicates,
+        base_arena_alloc(arena, table->column_count * sizeof *out->required), 0};
+    if (!out->required)
+        return base_err_no_memory(err, NULL);
+
+    for (const struct model_column *c = table->columns; c < table->columns + table->column_count;
+         c++) {
+        if (c->kind != MODEL_COLUMN_REGULAR)
+            continue;
+        const struct sql_declared_column *declared =
+            sql_definition_find_column(&definition, c->name, 0);
+        if (model_check_is_not_null(c) ||
+            (declared && declared->is_not_null && sql_find_listed_column(table, declared) == c))
+            out->required[out->required_count++] = c;
+    }
+    qsort(out->required, out->required_count, sizeof *out->required, compare_ids);
+    return BASE_OK;
 }
