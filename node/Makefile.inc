@@ -55,6 +55,8 @@ libnode_la_SOURCES = \
 	node/checked/read_validation.h \
 	node/checked/row_digests.c \
 	node/checked/row_digests.h \
+	node/checked/scans.c \
+	node/checked/scans.h \
 	node/checked/state.h \
 	node/cluster/blocks_port.c \
 	node/cluster/blocks_port.h \

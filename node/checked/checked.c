@@ -1,6 +1,6 @@
 /* The checked protocol of a Ringlet cluster. The session records what it reads (read_record.h), and
- * the commit checks the record of the partitions that it writes (checked_commit.c). The policy of a
- * transactional table also checks the partitions that are only read (read_validation.c). */
+ * a commit that writes checks that record (checked_commit.c). The policy of a transactional table
+ * also checks whole scans, and transactions that only read (read_validation.c). */
 #include "node/buffer/buffer.h"
 #include "node/checked/chunks.h"
 #include "node/checked/held_reads.h"

@@ -1,12 +1,13 @@
-/* Checked commits (docs/design/transactions.md, Rule 2). If a transaction writes a partition of
- * which it has read anything, all its writes become one model_transaction. That reads each such
- * partition once, over the union of the observed ranges, and writes only if every observation still
- * holds.
+/* Checked commits (docs/design/transactions.md, Rule 2). If a transaction has read anything by
+ * key, or has scanned a table that it writes, all its writes become one model_transaction. That
+ * reads each partition with observations once, over the union of their ranges, and writes only if
+ * every observation still holds.
  *
  * A commit passes through these steps, in the order of the file:
- *  - Planning sorts the mutations by partition, and lists the observations of each. A commit
- *    without any is sent as a plain write, unless it has reads of transactional tables or invariant
- *    4 applies.
+ *  - Planning sorts the mutations by partition, adds the partitions that were only read, and lists
+ *    the observations of each. A commit without any is sent as a plain write, unless it has reads
+ *    of transactional tables or invariant 4 applies. So is a *load*, which writes only what it has
+ *    not read, if it exceeds the limits of a transaction.
  *  - For each chunk, run_transaction() plans the reads and starts a Paxos transaction. There is one
  *    chunk, except in unlogged mode.
  *  - Checking is that transaction's `decide`, which yields the mutations, CONFLICT or CONDITION.
@@ -29,12 +30,14 @@
 #include "model/page/command.h"
 #include "model/row/transaction.h"
 #include "model/schema/schema.h"
+#include "model/schema/system_keyspaces.h"
 #include "node/backend/backends.h"
 #include "node/buffer/buffer.h"
 #include "node/checked/chunks.h"
 #include "node/checked/held_reads.h"
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
+#include "node/checked/scans.h"
 #include "node/session/outcome.h"
 #include "node/session/protocol.h"
 #include "node/session/sql_writes.h"
@@ -47,7 +50,8 @@ struct span {
     struct span *next_active; /* in the list of the spans that contain the current row */
 };
 
-/* A partition that the commit writes. */
+/* A partition that the commit writes, or else one that it only checks. That has an empty mutation,
+ * which `mutation_count` does not include. */
 struct written {
     const struct model_table *table;
     const struct model_mutation *mutations;
@@ -66,7 +70,8 @@ struct commit {
     struct base_arena arena;
     struct written *all; /* sorted */
     size_t count;
-    bool only_checks; /* nothing is to be written */
+    size_t read_count; /* of the partitions that are only read, which follow those `count` */
+    bool only_checks;  /* nothing is to be written */
     /* The first LIMIT moves the commit to the second state, where it stays for all its chunks. */
     enum {
         READS_JOINED, /* neighbouring rows are read as one range, with what lies between them */
@@ -75,6 +80,7 @@ struct commit {
     /* The chunk that is being committed: */
     struct written *begin, *end;
     struct base_buf mutations;
+    size_t mutation_count;
     struct written *changed; /* the partition whose check has failed, or NULL */
 };
 
@@ -92,7 +98,8 @@ int nodei_report_too_many_partitions(const struct node_session *session, bool is
 {
     return base_err_set(
         err, BASE_E_LIMIT,
-        "a transaction that %s is limited to %d partitions: commit more often, or SELECT "
+        "a transaction that %s is limited to %d partitions, including those that it reads by key: "
+        "commit more often, or SELECT "
         "ringlet_batch('unlogged'), which commits checked chunks without atomicity until you "
         "select 'logged'%s",
         is_transactional || session->checked.validated ? "uses a transactional table"
@@ -161,6 +168,54 @@ static int list_partitions(struct commit *c, struct base_err *err)
     for (size_t i = 0; i < count; i++) {
         sorted[i] = items[i].mutation;
         BASE_TRY(add_mutation(c, &sorted[i], items[i].has_given_timestamp, &is_first, err));
+    }
+    return BASE_OK;
+}
+
+static int compare_with_written(const void *mutation, const void *written)
+{
+    return nodei_compare_partitions(mutation, ((const struct written *)written)->mutations);
+}
+
+/* Appends the partitions that were read by key and are not written to c->all.
+ *
+ * Safeguard NO_READ_PARTITIONS: They take part in the commit's transaction. */
+static int add_read_partitions(struct commit *c, struct base_err *err)
+{
+    struct model_mutation *read;
+    struct written *all = NULL;
+    size_t count;
+    if (nodei_list_read_partitions(c->session, &c->arena, &read, &count) != BASE_OK ||
+        !(all = base_arena_alloc(&c->arena, (c->count + count) * sizeof *all)))
+        return base_err_no_memory(err, NULL);
+    c->all = memcpy(all, c->all, c->count * sizeof *all);
+    qsort(read, count, sizeof *read, nodei_compare_partitions);
+
+    for (const struct model_mutation *m = read; m < read + count; m++) {
+        const struct model_table *table = model_schema_table_by_id(c->schema, m->table_id);
+        if (!table || model_is_system_keyspace(table->keyspace) ||
+            (m > read && nodei_compare_partitions(m - 1, m) == 0) ||
+            bsearch(m, all, c->count, sizeof *all, compare_with_written))
+            continue;
+
+        struct written *w = &all[c->count + c->read_count++];
+        *w = (struct written){table, .mutations = m};
+        BASE_TRY(nodei_list_observations(c->session, m, true, &c->arena, &w->observations, err));
+    }
+    return BASE_OK;
+}
+
+/* Safeguard NO_MISSED_ROWS: No scan may have missed a written row. This adds the observations for
+ * that, in unlogged mode only to the partitions that have others. */
+static int add_misses(struct commit *c, struct base_err *err)
+{
+    const bool is_unlogged = node_session_is_batch_unlogged(c->session);
+    for (struct written *w = c->all; w < c->all + c->count; w++) {
+        if (!w->table || w->has_given_timestamp || (is_unlogged && !w->observations))
+            continue;
+        for (size_t i = 0; i < w->mutation_count; i++)
+            BASE_TRY(nodei_list_misses(c->session, w->table, &w->mutations[i], &c->arena,
+                                       &w->observations, err));
     }
     return BASE_OK;
 }
@@ -249,7 +304,15 @@ static int digest_rows(const struct written *w, struct model_source *rows, struc
                 *link = span->next_active;
                 continue;
             }
-            span->of->found += nodei_digest_row(span->of->columns, now_s, item.ckey, item.row);
+
+            struct nodei_observation *o = span->of;
+            const struct model_live_row row = {partition.pkey, partition.static_row, item.ckey,
+                                               .row = item.row};
+            bool counts = true;
+            if (o->scans)
+                BASE_TRY(nodei_test_scans(o->scans, o->scans_end, w->table, &row, &counts, err));
+            if (counts)
+                o->found += nodei_digest_row(o->columns, now_s, item.ckey, item.row);
             link = &span->next_active;
         }
     }
@@ -281,25 +344,35 @@ static int decide(struct model_transaction *t, struct base_err *err)
     }
 
     t->mutations = base_buf_view(&c->mutations);
-    t->mutation_count = c->only_checks ? 0 : (size_t)(c->end - c->begin);
+    t->mutation_count = c->only_checks ? 0 : c->mutation_count;
     return BASE_OK;
 }
 
-/* Reads what was checked in the partition of the conflict, so that read repair takes place. */
-static int read_changed(struct commit *c, int consistency)
+/* Reads what is checked in c->changed with a plain read. A read repair needs all columns. */
+static int read_changed(struct commit *c, int consistency, bool repairs, struct base_err *err)
 {
     struct node_session *session = c->session;
     struct node_stream stream = {0};
     struct model_read cmd = c->changed->cmd;
     cmd.columns = NULL;
     cmd.omits_values = false;
+    if (!repairs)
+        BASE_TRY(base_err_explain(
+            err,
+            nodei_project_observed(c->changed->observations, c->changed->table, &c->arena, &cmd),
+            "commit"));
 
     int rc =
-        session->node->backend->read(session, c->changed->table, &cmd, consistency, &stream, NULL);
+        session->node->backend->read(session, c->changed->table, &cmd, consistency, &stream, err);
     if (rc == BASE_OK)
-        rc = digest_rows(c->changed, stream.source, NULL);
+        rc = digest_rows(c->changed, stream.source, err);
     nodei_stream_fini(&stream);
     return rc;
+}
+
+static int get_quorum(const struct commit *c)
+{
+    return c->write->spec->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM;
 }
 
 /* Repairs the replicas of the partition that has caused a conflict, if the transaction has read at
@@ -307,13 +380,28 @@ static int read_changed(struct commit *c, int consistency)
  * write could otherwise make every retry fail in the same way. */
 static void repair_if_stale(struct commit *c)
 {
-    BASE_ASSERT(c->changed >= c->begin && c->changed < c->end);
     const uint64_t digest = find_changed(c->changed->observations)->digest;
     const bool is_repeated = atomic_exchange(&c->session->node->conflict_digest, digest) == digest;
 
     if ((is_repeated || nodei_has_weak_read(c->session)) &&
-        read_changed(c, BASE_CL_ALL) == BASE_E_UNAVAILABLE)
-        (void)read_changed(c, c->write->spec->local_serial ? BASE_CL_LOCAL_QUORUM : BASE_CL_QUORUM);
+        read_changed(c, BASE_CL_ALL, true, NULL) == BASE_E_UNAVAILABLE)
+        (void)read_changed(c, get_quorum(c), true, NULL);
+}
+
+/* Checks the partitions that are only read one by one, if they cannot be part of the commit. */
+static int check_beforehand(struct commit *c, struct base_err *err)
+{
+    for (; c->read_count; c->read_count--) {
+        c->changed = &c->all[c->count + c->read_count - 1];
+        BASE_TRY(plan_read(c, c->changed, err));
+        BASE_TRY(read_changed(c, get_quorum(c), false, err));
+        if (find_changed(c->changed->observations)) {
+            repair_if_stale(c);
+            return report_conflict(err);
+        }
+    }
+    c->changed = NULL;
+    return BASE_OK;
 }
 
 /* Removes the observations of the chunk that cover more than named rows. Returns true if there were
@@ -343,15 +431,17 @@ static int merge_mutations(struct commit *c, struct model_transaction *t, struct
     int rc = BASE_OK;
     base_arena_init(&scratch);
     base_buf_reset(&c->mutations);
+    c->mutation_count = 0;
 
     for (int keeps = 0; keeps <= 1; keeps++)
         for (const struct written *w = c->begin; rc == BASE_OK && w < c->end; w++) {
-            if (w->has_given_timestamp != keeps)
+            if (w->has_given_timestamp != keeps || !w->mutation_count)
                 continue;
             base_arena_reset(&scratch);
             rc =
                 model_mutation_put_merged(&c->mutations, w->mutations, w->mutation_count, &scratch);
             t->kept_count += w->has_given_timestamp;
+            c->mutation_count++;
         }
 
     t->footprint = base_buf_view(&c->mutations);
@@ -416,7 +506,7 @@ static int commit_chunk(struct commit *c, struct base_err *err)
         if (!node_session_is_batch_unlogged(c->session))
             return base_err_set(
                 err, rc,
-                "the transaction has read too much of a partition that it writes; "
+                "the transaction has read too much of a partition; "
                 "nothing was written: read a narrower range, or SELECT "
                 "ringlet_batch('unlogged'), which then checks only the written rows");
         base_err_clear(err);
@@ -440,36 +530,89 @@ int nodei_commit_unchecked(struct node_session *session, const struct node_write
     return BASE_OK;
 }
 
-/* Commits c->all as a plain write, as one transaction, or in chunks. */
-static int commit_partitions(struct commit *c, struct base_err *err)
+/* Commits c->all as one transaction, or in chunks. */
+static int commit_in_chunks(struct commit *c, struct base_err *err)
 {
     struct node_session *session = c->session;
-    bool is_checked = session->txn.was_raised && !session->txn.count; /* invariant 4 */
-    for (size_t i = 0; i < c->count; i++)
-        is_checked |= c->all[i].observations != NULL;
+    const size_t count = c->count + c->read_count;
+    const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->spec->logged
+                             ? NODEI_CHUNK_PARTITIONS
+                             : count;
 
-    if (!is_checked && !nodei_has_validated_partitions(session))
-        return nodei_commit_unchecked(session, c->write, err);
+    for (size_t at = 0; at < count; at += chunk) {
+        c->begin = c->all + at;
+        c->end = c->all + (at + chunk < count ? at + chunk : count);
+        session->txn.has_stored_chunk |= at > 0;
+        BASE_TRY(commit_chunk(c, err));
+    }
+    return BASE_OK;
+}
+
+static bool has_observations(const struct commit *c)
+{
+    bool has_any = c->read_count > 0;
+    for (size_t i = 0; i < c->count; i++)
+        has_any |= c->all[i].observations != NULL;
+    return has_any;
+}
+
+static bool has_other_reads(const struct commit *c)
+{
+    bool has_any = false;
+    for (size_t i = 0; i < c->count; i++)
+        has_any |= nodei_has_other_reads(c->session, c->all[i].mutations->table_id);
+    return has_any;
+}
+
+/* Completes the plan of a commit that is not blind. */
+static int add_dependencies(struct commit *c, struct base_err *err)
+{
+    struct node_session *session = c->session;
     if (session->checked.defaulted.len) {
         BASE_TRY(nodei_check_defaulted_rows(session, err));
         c->count = 0;
         BASE_TRY(list_partitions(c, err));
     }
-    if (is_checked)
+    if (session->checked.record)
+        BASE_TRY(add_misses(c, err));
+    if (has_other_reads(c))
+        BASE_TRY(add_read_partitions(c, err));
+    if (has_observations(c))
         BASE_TRY(nodei_check_node_present(session, err));
 
-    const size_t chunk = node_session_is_batch_unlogged(session) && !c->write->spec->logged
-                             ? NODEI_CHUNK_PARTITIONS
-                             : c->count;
-    if (chunk > MODEL_TRANSACTION_PARTITIONS_MAX)
+    /* The Paxos state of a partition that is only read may belong to another data centre. */
+    return c->write->spec->local_serial ? check_beforehand(c, err) : BASE_OK;
+}
+
+static int commit_load(struct commit *c, struct base_err *err)
+{
+    BASE_TRY(check_beforehand(c, err));
+    return nodei_commit_unchecked(c->session, c->write, err);
+}
+
+/* Commits c->all as a plain write, or with its checks. */
+static int commit_partitions(struct commit *c, struct base_err *err)
+{
+    struct node_session *session = c->session;
+    const bool is_load = !(session->txn.was_raised && !session->txn.count) && /* invariant 4 */
+                         !has_observations(c) && !nodei_has_validated_partitions(session);
+    if (is_load && !has_other_reads(c))
+        return nodei_commit_unchecked(session, c->write, err);
+
+    BASE_TRY(add_dependencies(c, err));
+    const bool is_too_large = c->count + c->read_count > MODEL_TRANSACTION_PARTITIONS_MAX &&
+                              (!node_session_is_batch_unlogged(session) || c->write->spec->logged);
+    if (is_load && (is_too_large || !has_observations(c)))
+        return commit_load(c, err);
+    if (is_too_large)
         return nodei_report_too_many_partitions(session, false, err);
 
-    int rc = BASE_OK;
-    for (size_t at = 0; rc == BASE_OK && at < c->count; at += chunk) {
-        c->begin = c->all + at;
-        c->end = c->all + (at + chunk < c->count ? at + chunk : c->count);
-        session->txn.has_stored_chunk |= at > 0;
-        rc = commit_chunk(c, err);
+    const int rc = commit_in_chunks(c, err);
+    if (is_load && rc == BASE_E_LIMIT) {
+        base_err_clear(err);
+        c->read_count = 0; /* the attempt has removed their ranges */
+        BASE_TRY(add_read_partitions(c, err));
+        return commit_load(c, err);
     }
     session->txn.was_raised = rc == BASE_OK && session->txn.open;
     if (rc != BASE_OK)

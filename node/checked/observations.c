@@ -10,6 +10,30 @@
  * deleting its partition. */
 static const struct base_slice only_row_key = {(const uint8_t[]){MODEL_KEY_AT}, 1};
 
+/* The columns of the entry that marks a row which the transaction has committed itself. */
+static const struct nodei_columns committed_columns;
+
+static bool has_scanned(const struct nodei_record *record, struct base_uuid table_id)
+{
+    const struct nodei_scan_group *group = record->scans;
+    while (group && !base_uuid_equal(group->table_id, table_id))
+        group = group->next;
+    return group != NULL;
+}
+
+bool nodei_has_other_reads(const struct node_session *session, struct base_uuid table_id)
+{
+    const struct nodei_record *record = session->checked.record;
+    const struct nodei_recorder *r;
+    if (!record || node_session_is_batch_unlogged(session))
+        return false;
+
+    LIST_FOREACH (r, &record->recorders, link)
+        if (r->range_cmd)
+            return true;
+    return record->range_count || has_scanned(record, table_id);
+}
+
 bool nodei_has_recorded(const struct node_session *session, struct base_uuid table_id,
                         struct base_slice pkey)
 {
@@ -70,6 +94,8 @@ struct listing {
 static int list_digest(void *ctx, struct nodei_row_digest *entry)
 {
     struct listing *l = ctx;
+    if (entry->columns == &committed_columns)
+        return BASE_OK;
 
     /* The unsigned sum tests whether the positions differ by at most NEIGHBOUR_DISTANCE. */
     const bool has_neighbour =
@@ -151,6 +177,81 @@ int nodei_list_observations(struct node_session *session, const struct model_mut
     return nodei_digests_visit(&record->rows, partition | 1, refuse_overflow, err, err);
 }
 
+/* The search for the first read that has seen a row with the columns of a group of scans. */
+struct sighting {
+    const struct nodei_columns *columns;
+    uint64_t number;
+};
+
+static int find_sighting(void *ctx, struct nodei_row_digest *entry)
+{
+    struct sighting *s = ctx;
+    const uint64_t number = entry->position >> READ_NUMBER_SHIFT;
+    if ((entry->columns == s->columns || entry->columns == &committed_columns) &&
+        number < s->number)
+        s->number = number;
+    return BASE_OK;
+}
+
+/* The digest of the first sighting proves that the row is unchanged since then, so only the scans
+ * before it can have missed the row. */
+static int list_miss(struct listing *l, const struct nodei_scan_group *group,
+                     struct base_slice ckey)
+{
+    struct sighting first = {group->columns, UINT64_MAX};
+    BASE_TRY(nodei_digests_visit(&l->record->rows, nodei_hash_row(l->partition, ckey),
+                                 find_sighting, &first, l->err));
+    if (first.number <= group->first->number)
+        return BASE_OK;
+
+    struct model_range *range = base_arena_alloc(l->arena, sizeof *range);
+    if (!range)
+        return base_err_no_memory(l->err, NULL);
+    *range = (struct model_range){ckey, ckey};
+    return prepend((struct nodei_observation){.slices = {range, 1},
+                                              .columns = group->columns,
+                                              .digest = 1,
+                                              .scans = group->first,
+                                              .scans_end = first.number},
+                   l->arena, l->list, l->err);
+}
+
+int nodei_list_misses(struct node_session *session, const struct model_table *table,
+                      const struct model_mutation *m, struct base_arena *arena,
+                      struct nodei_observation **list, struct base_err *err)
+{
+    struct listing listing = {session->checked.record, nodei_hash_partition(m->table_id, m->pkey),
+                              arena, list, .err = err};
+
+    for (const struct nodei_scan_group *group = listing.record->scans; group; group = group->next) {
+        struct base_reader rows = m->rows;
+        struct base_slice ckey, row;
+        if (!base_uuid_equal(group->table_id, m->table_id))
+            continue;
+
+        for (uint64_t i = 0; i < m->row_count && model_mutation_next_row(&rows, &ckey, &row); i++)
+            BASE_TRY(list_miss(&listing, group, ckey));
+        if (!model_deletion_is_none(m->deletion) && !table->clustering_count)
+            BASE_TRY(list_miss(&listing, group, only_row_key));
+    }
+    return BASE_OK;
+}
+
+int nodei_list_read_partitions(const struct node_session *session, struct base_arena *arena,
+                               struct model_mutation **out, size_t *count)
+{
+    const struct nodei_record *record = session->checked.record;
+    *count = 0;
+    if (!(*out = base_arena_alloc(arena, (record->range_count + 1) * sizeof **out)))
+        return BASE_E_NOMEM;
+
+    BASE_HASH_FOREACH (struct range, range, &record->ranges, by_partition)
+        if (range->pkey.len)
+            (*out)[(*count)++] = (struct model_mutation){
+                .table_id = range->table_id, .pkey = range->pkey, .deletion = MODEL_DELETION_NONE};
+    return BASE_OK;
+}
+
 int nodei_project_observed(const struct nodei_observation *list, const struct model_table *table,
                            struct base_arena *arena, struct model_read *cmd)
 {
@@ -187,10 +288,14 @@ static int remove_digest(void *ctx, struct nodei_row_digest *entry)
     return BASE_OK;
 }
 
-/* Removes the digests of a row. One that an I/O error leaves behind can only cause a conflict. */
-static void forget_row(struct nodei_record *record, uint64_t key)
+/* Removes the digests of a row, and may mark it (invariant 2). An error can only cause a
+ * conflict. */
+static void forget_row(struct nodei_record *record, uint64_t key, bool marks)
 {
     (void)!visit_digests(record, key, remove_digest, NULL, NULL);
+    if (marks)
+        (void)!nodei_digests_add(&record->rows,
+                                 (struct nodei_row_digest){key, 1, &committed_columns, 0}, NULL);
 }
 
 void nodei_forget_written(struct node_session *session, struct base_slice mutations)
@@ -208,15 +313,17 @@ void nodei_forget_written(struct node_session *session, struct base_slice mutati
 
     while (base_reader_left(&in) && model_mutation_decode(&in, &m)) {
         const uint64_t partition = nodei_hash_partition(m.table_id, m.pkey);
+        const bool marks = has_scanned(record, m.table_id);
         for (uint64_t i = 0; i < m.row_count && model_mutation_next_row(&m.rows, &ckey, &row); i++)
-            forget_row(record, nodei_hash_row(partition, ckey));
+            forget_row(record, nodei_hash_row(partition, ckey), marks);
         if (!model_deletion_is_none(m.deletion))
-            forget_row(record, nodei_hash_row(partition, only_row_key));
+            forget_row(record, nodei_hash_row(partition, only_row_key), false);
         if (m.static_row.len || !model_deletion_is_none(m.deletion))
-            forget_row(record, nodei_hash_row(partition, (struct base_slice){0}));
+            forget_row(record, nodei_hash_row(partition, (struct base_slice){0}), false);
 
         /* The ranges of the partition are outdated too, and so are those of its open reads. */
         for (struct base_hash_entry *at; (at = base_hash_find(&record->ranges, partition));) {
+            record->range_count--;
             base_hash_remove(&record->ranges, at);
             base_hash_remove(&record->contents,
                              &BASE_CONTAINER(at, struct range, by_partition)->by_content);

@@ -117,15 +117,16 @@ static const struct nodei_columns *find_columns(const struct nodei_recorder *r,
 /* Ranges. */
 
 /* Adds a range to the record, with copies of its bounds. Returns false if memory is exhausted. */
-static bool add_range(struct nodei_record *record, uint64_t partition, uint64_t content,
+static bool add_range(struct nodei_record *record, struct base_uuid table_id,
+                      struct base_slice pkey, uint64_t content,
                       struct nodei_observation observation)
 {
     const size_t count = observation.slices.count;
     struct range *range =
         base_arena_alloc(&record->arena, sizeof *range + count * sizeof(struct model_range));
-    if (!range)
+    if (!range || base_arena_copy(&record->arena, pkey, &range->pkey) != BASE_OK)
         return false;
-    record->size_bytes += sizeof *range;
+    record->size_bytes += sizeof *range + pkey.len;
 
     struct model_range *copies = (struct model_range *)(range + 1);
     for (size_t i = 0; i < count; i++) {
@@ -136,9 +137,11 @@ static bool add_range(struct nodei_record *record, uint64_t partition, uint64_t 
         record->size_bytes += sizeof *from + from->lo.len + from->hi.len;
     }
 
+    record->range_count += pkey.len > 0;
+    range->table_id = table_id;
     range->observation = observation;
     range->observation.slices.ranges = copies;
-    base_hash_insert(&record->ranges, &range->by_partition, partition);
+    base_hash_insert(&record->ranges, &range->by_partition, nodei_hash_partition(table_id, pkey));
     base_hash_insert(&record->contents, &range->by_content, content);
     return true;
 }
@@ -188,7 +191,7 @@ static void record_range(struct nodei_recorder *r)
     const struct nodei_row_digest overflow = {r->partition | 1, 1, NULL, 0};
     if (is_recorded && !base_hash_find(&record->contents, content))
         is_recorded = record->size_bytes < RANGES_BYTES_MAX
-                          ? add_range(record, r->partition, content, seen)
+                          ? add_range(record, r->table->id, r->range_cmd->pkey, content, seen)
                           : nodei_digests_add(&record->rows, overflow, NULL) == BASE_OK;
     if (!is_recorded)
         (void)base_err_no_memory(&record->failure, "read");
@@ -231,7 +234,7 @@ static int record_row(struct nodei_recorder *r, struct base_slice ckey, struct b
     r->sum += digest;
     if (row.len > r->record->row_len_max)
         r->record->row_len_max = row.len;
-    if (!digest && ckey.len)
+    if ((!digest && ckey.len) || r->skips_rows)
         return BASE_OK;
     if (!r->is_in_transaction)
         return nodei_digests_add(rows, entry, err);
@@ -249,10 +252,18 @@ void nodei_confirm_row(struct nodei_recorder *r)
     r->unconfirmed_ckey.len = 0;
 }
 
+int nodei_recorder_advance(struct nodei_recorder *r, const struct model_live_row *row,
+                           struct base_err *err)
+{
+    return r->scan ? base_err_explain(err, nodei_advance_scan(r->scan, row), "read") : BASE_OK;
+}
+
 void nodei_recorder_reject(struct nodei_recorder *r, struct base_slice ckey)
 {
     if (r->unconfirmed_ckey.data == ckey.data)
         r->unconfirmed_ckey.len = 0;
+    if (r->scan)
+        r->scan->progress = SCAN_INEXACT;
 }
 
 static int pass_partition(struct model_source *source, struct model_partition *out,
@@ -364,7 +375,7 @@ static struct nodei_recorder *new_recorder(struct node_session *session,
     }
 
     /* Rows of different reads are never neighbours, nor are any others until `step` is lowered. */
-    r->position = ++r->record->read_count << 40;
+    r->position = ++r->record->read_count << READ_NUMBER_SHIFT;
     r->step = NEIGHBOUR_DISTANCE + 1;
     base_buf_init(&r->last_ckey, SIZE_MAX / 2);
     base_arena_init(&r->scratch);
@@ -393,7 +404,15 @@ static bool add_table(struct nodei_record *record, struct base_uuid table_id)
 {
     const uint64_t table = nodei_hash_partition(table_id, (struct base_slice){0});
     return base_hash_find(&record->ranges, table) ||
-           add_range(record, table, table, (struct nodei_observation){0});
+           add_range(record, table_id, (struct base_slice){0}, table,
+                     (struct nodei_observation){0});
+}
+
+/* Returns true if the commit can repeat the read in its partition. A vector search needs its index,
+ * and so counts as a scan. */
+static bool is_by_key(const struct model_table *table, const struct model_read *cmd)
+{
+    return cmd->pkey.len && !table->view && !(cmd->rank && cmd->rank->order.nearest);
 }
 
 /* Makes the recorder's rows part of the transaction. Returns false if memory is exhausted. */
@@ -406,9 +425,8 @@ static bool join_transaction(struct nodei_recorder *r, struct model_read *cmd, i
     record->has_weak_read |= consistency == BASE_CL_ONE || consistency == BASE_CL_LOCAL_ONE;
     cmd->takes_batches = false;
 
-    /* An index would hide the rows of the range that do not match. Only a vector search keeps it,
-     * and then counts as a scan. */
-    if (cmd->pkey.len && !r->table->view && !(cmd->rank && cmd->rank->order.nearest)) {
+    /* An index would hide the rows of the range that do not match. */
+    if (is_by_key(r->table, cmd)) {
         cmd->no_index = true;
         r->range_cmd = cmd;
         r->partition = nodei_hash_partition(cmd->table_id, cmd->pkey);
@@ -428,8 +446,15 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
     if (!must_record && (!tracker || !tracker->is_protected(session->tracker_ctx, table)))
         return BASE_OK;
 
-    const bool may_write =
-        must_record || tracker->choose_tracking(session->tracker_ctx, table) != NODE_TRACK_NONE;
+    const enum node_tracking tracking =
+        must_record ? NODE_TRACK_RECORDED : tracker->choose_tracking(session->tracker_ctx, table);
+    const bool is_unlogged = node_session_is_batch_unlogged(session);
+
+    /* A statement outside BEGIN also depends on its reads by key in the tables that it does not
+     * write. */
+    const bool is_source =
+        tracking == NODE_TRACK_NONE && session->txn.open && !is_unlogged && is_by_key(table, cmd);
+    const bool may_write = tracking != NODE_TRACK_NONE || is_source;
     if (!may_write && !trail)
         return BASE_OK;
 
@@ -438,6 +463,15 @@ int nodei_begin_recording(struct node_session *session, const struct model_table
         r->reading = (struct reading){table->id, find_columns(r, cmd), cmd->now_s, cmd->reversed};
     if (!r || !r->reading.columns || (may_write && !join_transaction(r, cmd, consistency)))
         return base_err_no_memory(err, "read");
+    r->skips_rows = is_source;
+
+    /* A single unlogged statement would pay for marking all its rows (invariant 2). */
+    if (!cmd->pkey.len && !table->view && !must_record &&
+        (tracking == NODE_TRACK_RECORDED || (may_write && !is_unlogged)))
+        BASE_TRY(base_err_explain(err,
+                                  nodei_add_scan(r->record, cmd, r->reading.columns,
+                                                 r->position >> READ_NUMBER_SHIFT, &r->scan),
+                                  "read"));
 
     /* Such a read skips no live row, so the rows that it returns one after another are adjacent. */
     if (cmd->slices.count == 1 && (!cmd->filter_count || cmd->no_index) && !cmd->row_keys.len &&
@@ -677,8 +711,9 @@ void nodei_discard_record(struct node_session *session)
         return;
 
     LIST_FOREACH (r, &record->recorders, link) {
-        r->is_in_transaction = false;
+        r->is_in_transaction = r->skips_rows = false;
         r->range_cmd = NULL;
+        r->scan = NULL;
     }
     LIST_FOREACH (trail, &record->trails, link)
         trail->lifetime = trail->lifetime == TRAIL_OPEN ? TRAIL_OPEN : TRAIL_UNUSED;
@@ -688,7 +723,8 @@ void nodei_discard_record(struct node_session *session)
     base_arena_fini(&record->arena);
     base_arena_init(&record->arena);
     nodei_digests_fini(&record->rows);
-    record->size_bytes = record->row_len_max = 0;
+    record->size_bytes = record->row_len_max = record->range_count = record->scan_count = 0;
+    record->scans = NULL;
     record->has_weak_read = false;
     base_err_clear(&record->failure);
     free_unused(session);

@@ -1,5 +1,5 @@
-/* The record of what a transaction has read from a cluster, which its commit checks in the
- * partitions that it writes (docs/design/transactions.md, Rule 2). README.md defines its terms. All
+/* The record of what a transaction has read from a cluster, which its commit checks
+ * (docs/design/transactions.md, Rule 2). README.md defines its terms. All
  * functions run on the session's thread, except that nodei_digest_row() is pure. */
 #ifndef NODE_CHECKED_READ_RECORD_H
 #define NODE_CHECKED_READ_RECORD_H
@@ -12,6 +12,7 @@ struct node_trail;
 struct node_write_request;
 struct nodei_columns;
 struct nodei_recorder;
+struct nodei_scan;
 
 /* Unlogged mode commits at most this many partitions at once. */
 #define NODEI_CHUNK_PARTITIONS 1024u
@@ -28,6 +29,9 @@ struct nodei_observation {
     const struct nodei_columns *columns; /* NULL for all */
     uint64_t digest; /* the sum of nodei_digest_row() over the rows, with the lowest bit set */
     uint64_t found;  /* the same sum over the present rows, which the commit computes */
+    /* If this is set, only the rows count that nodei_test_scans() finds, and there must be none. */
+    const struct nodei_scan *scans;
+    uint64_t scans_end;
 };
 
 /* Returns the digest of the existence, the expiry and the `columns` of an encoded row at `now_s`,
@@ -51,6 +55,10 @@ void nodei_recorder_free(struct nodei_recorder *recorder); /* accepts NULL */
  * taken from it. A recorder serves one such source at a time. */
 struct model_source *nodei_recorder_wrap(struct nodei_recorder *recorder,
                                          struct model_source *stored);
+/* Must be called with each row that the reader receives, and at the end. Returns NOMEM on
+ * failure. */
+BASE_MUST int nodei_recorder_advance(struct nodei_recorder *recorder,
+                                     const struct model_live_row *row, struct base_err *err);
 /* Implements node_read_reject_row(). */
 void nodei_recorder_reject(struct nodei_recorder *recorder, struct base_slice ckey);
 /* Copies a page to the recorder's trail if that keeps pages, and must be called with each page of
@@ -89,6 +97,16 @@ void nodei_complete_record(struct node_session *session);
 BASE_MUST int nodei_list_observations(struct node_session *session, const struct model_mutation *m,
                                       bool is_first, struct base_arena *arena,
                                       struct nodei_observation **list, struct base_err *err);
+/* Prepends to *list the observations that the transaction's scans have not missed a row that `m`
+ * writes to `table` (scans.h). The memory and the errors are as above. */
+BASE_MUST int nodei_list_misses(struct node_session *session, const struct model_table *table,
+                                const struct model_mutation *m, struct base_arena *arena,
+                                struct nodei_observation **list, struct base_err *err);
+/* Sets *out to an array in `arena` with an empty mutation for each of the ranges that the
+ * transaction has read by key, so a partition may be repeated. Returns NOMEM on failure. */
+BASE_MUST int nodei_list_read_partitions(const struct node_session *session,
+                                         struct base_arena *arena, struct model_mutation **out,
+                                         size_t *count);
 /* Makes `cmd`, a read of `table`, omit the values that no observation of `list` covers. The list of
  * columns is allocated in `arena`. Returns NOMEM on failure. */
 BASE_MUST int nodei_project_observed(const struct nodei_observation *list,
@@ -103,15 +121,18 @@ void nodei_discard_record(struct node_session *session);
  * empty, any read of the table. */
 bool nodei_has_recorded(const struct node_session *session, struct base_uuid table_id,
                         struct base_slice pkey);
+/* Returns true if a write to the table depends on more than the reads of its own partition: on
+ * another that was read by key, or on a scan of the table. That is never so in unlogged mode. */
+bool nodei_has_other_reads(const struct node_session *session, struct base_uuid table_id);
 /* Returns the length in bytes of the longest recorded row, without the values that were omitted. */
 size_t nodei_get_longest_row_read(const struct node_session *session);
 /* Returns true if a recorded read was at ONE or LOCAL_ONE. The session must have a record. */
 bool nodei_has_weak_read(const struct node_session *session);
 
-/* Commits `write`, if all that the transaction has read in its partitions still holds, and so do
- * its reads of transactional tables. If there are no such reads, it is a blind write. Returns
+/* Commits `write`, if the reads on which it depends still hold (checked_commit.c). If there are no
+ * such reads, it is a blind write. Returns
  * CONFLICT, CONDITION, LIMIT or INVALID without writing anything, except that unlogged mode commits
- * in chunks. (checked_commit.c) */
+ * in chunks. */
 BASE_MUST int nodei_commit_checked(struct node_session *session,
                                    const struct node_write_request *write, struct base_err *err);
 /* Sends `write` without a check, and forgets the reads that it outdates. */

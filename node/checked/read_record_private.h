@@ -7,7 +7,8 @@
  * Invariants:
  *  1. A row of a materialized view is recorded under the key of its base row.
  *  2. Once the session has committed a write, the record has no digest of the rows written and no
- *     range of their partitions, other than from later reads.
+ *     range of their partitions, other than from later reads. If it has a scan of their table, it
+ *     marks the rows, which that scan may rightly have missed.
  *  3. The sets of columns outlive all digests, recorders and trails.
  *  4. An unconfirmed row borrows from the source. It is recorded before the source moves on, and
  *     before a commit uses or changes the record. */
@@ -18,11 +19,13 @@
 #include "base/container/hash_table.h"
 #include "node/checked/read_record.h"
 #include "node/checked/row_digests.h"
+#include "node/checked/scans.h"
 #include "node/session/session.h"
 
 #define RANGES_BYTES_MAX ((size_t)32 << 20) /* of the ranges of one transaction */
 /* The commit reads two rows with one range if their positions differ by no more than this. */
 #define NEIGHBOUR_DISTANCE 2
+#define READ_NUMBER_SHIFT 40 /* the higher bits of a position are the number of its read */
 
 /* What a digest covers. The struct is compared bytewise from `has_times` on. */
 struct nodei_columns {
@@ -43,6 +46,8 @@ extern const struct nodei_columns nodei_unread_columns;
 /* What one read has found in the ranges that it has passed in one partition. */
 struct range {
     struct base_hash_entry by_partition, by_content; /* in `ranges` and `contents` of the record */
+    struct base_uuid table_id;
+    struct base_slice pkey; /* empty in the entry for the table */
     struct nodei_observation observation;
 };
 
@@ -86,7 +91,9 @@ struct nodei_recorder {
     struct model_schema *schema;            /* NULL unless `table` is a view */
     const struct model_table *table, *base; /* `base` is NULL unless `table` is a view */
     struct node_trail *trail;               /* may be NULL */
+    struct nodei_scan *scan;                /* NULL unless the transaction remembers it as one */
     bool is_in_transaction;
+    bool skips_rows;         /* the table is not written, so only the range is recorded */
     bool may_read_ahead;     /* the reader takes batches, so the trail must keep even a huge page */
     struct base_slice pkey;  /* of the current partition */
     uint64_t partition;      /* its hash */
@@ -121,6 +128,9 @@ struct nodei_record {
     struct base_hash_table ranges;   /* of struct range; a table that was read has an empty one */
     struct base_hash_table contents; /* the same ranges, to find duplicates */
     struct nodei_row_digests rows;
+    size_t range_count; /* without the entries for tables */
+    struct nodei_scan_group *scans;
+    size_t scan_count;
     size_t row_len_max; /* of the rows that were read, in bytes */
     bool has_weak_read; /* see nodei_has_weak_read() */
     /* Why a read could not be recorded. Only a write to a table that was read fails for it. */

@@ -1,5 +1,5 @@
 /* The policy of transactional tables, whose `transactional_mode` enables serializable transactions.
- * A commit validates all reads of them, also in partitions that it does not write. All functions
+ * All their reads are validated, also scans and those of a read-only transaction. All functions
  * run on the session's thread. */
 #ifndef NODE_CHECKED_READ_VALIDATION_H
 #define NODE_CHECKED_READ_VALIDATION_H

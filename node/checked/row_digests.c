@@ -53,6 +53,8 @@ static int put_entry(struct nodei_digest_page *page, struct nodei_row_digest ent
 
         if (slot->digest && slot->digest != entry.digest)
             entry.digest = NODEI_DIGEST_AMBIGUOUS;
+        if (slot->digest && slot->position < entry.position)
+            entry.position = slot->position;
         *count += !slot->key;
         *slot = entry;
         return BASE_OK;

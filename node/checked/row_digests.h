@@ -37,7 +37,8 @@ struct nodei_row_digests {
     size_t column_set_count;
 };
 
-/* Adds `entry`. Returns NOMEM, or an I/O error of a temporary file. */
+/* Adds `entry`. Of equal keys and columns, the lowest position is kept. Returns NOMEM, or an I/O
+ * error of a temporary file. */
 BASE_MUST int nodei_digests_add(struct nodei_row_digests *set, struct nodei_row_digest entry,
                                 struct base_err *err);
 /* Calls `visit` for each entry with `key`, and returns its first error. If it sets the digest to 0,

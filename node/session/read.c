@@ -377,11 +377,23 @@ bool node_read_move(struct node_read *read, struct base_slice pkey, struct model
     return true;
 }
 
+__attribute__((noinline)) static int fetch_recorded(struct node_read *read,
+                                                    struct model_live_row *row,
+                                                    struct model_vectors *vectors,
+                                                    struct base_err *err)
+{
+    BASE_TRY(vectors ? model_vectors_next(vectors, &read->rows, row, err)
+                     : model_rows_next(&read->rows, row, err));
+    return nodei_recorder_advance(read->recorder, row, err);
+}
+
 static inline int fetch(struct node_read *read, struct model_live_row *row,
                         struct model_vectors *vectors, struct base_err *err)
 {
     if (read->stream.values)
         return read->backend->next(&read->stream, row, err);
+    if (BASE_UNLIKELY(read->recorder != NULL))
+        return fetch_recorded(read, row, vectors, err);
     return vectors ? model_vectors_next(vectors, &read->rows, row, err)
                    : model_rows_next(&read->rows, row, err);
 }

@@ -62,8 +62,9 @@ int nodei_try_insert_alone(struct node_session *session, const struct node_write
              nodei_has_validated_reads(session))
         return BASE_OK;
 
-    /* IF NOT EXISTS would not check what else the transaction has read in the partition. */
-    if (nodei_has_recorded(session, write->table->id, target->mutation.pkey))
+    /* IF NOT EXISTS would not check what else the transaction has read. */
+    if (nodei_has_recorded(session, write->table->id, target->mutation.pkey) ||
+        nodei_has_other_reads(session, write->table->id))
         return BASE_OK;
 
     struct model_write spec = *write->spec;

@@ -2,6 +2,7 @@
 extended_script_tests += tests/models/run
 EXTRA_DIST += \
 	tests/models/README.md \
+	tests/models/checked.pml \
 	tests/models/leader.pml \
 	tests/models/partition.pml \
 	tests/models/replicas.pml \

@@ -66,6 +66,7 @@ def evaluate_cluster_conflict(transaction, others):
     statements = [step.statement for step in transaction.steps]
     written = list_partitions(transaction, reads=False)
     transactional = [partition for partition in list_partitions(transaction) if partition[0].is_transactional]
+    by_key = [partition for statement in statements for partition in statement.reads if written and partition[1] is not None]
 
     # A blind write does not wait for the statement, whose check may notice it.
     has_blind_rival = any(each.is_blind and intersect(each.written, written) for each in map(ClusterTransaction, others))
@@ -73,9 +74,9 @@ def evaluate_cluster_conflict(transaction, others):
 
     if transaction.is_autocommit and must_wait:
         return "a statement by key must wait instead"
-    if not transactional and not any(intersect(statement.reads, written) for statement in statements):
-        return "it has read no partition that it writes"
-    if not any(intersect(written + transactional, list_partitions(other, reads=False)) for other in others):
+    if not transactional and not by_key and not any(intersect(statement.reads, written) for statement in statements):
+        return "it has read nothing on which a write depends"
+    if not any(intersect(written + transactional + by_key, list_partitions(other, reads=False)) for other in others):
         return "no other transaction has tried to write the partitions that it checks"
     return None
 

@@ -65,7 +65,7 @@ class ClusterTransaction:
                     (write.partition, write.row) == (part.partition, part.row) and later.start > step.start
                     for later, write in writes)
             else:
-                is_checked = part.partition in self.written or (part.partition[0].is_transactional and not is_query)
+                is_checked = bool(self.written) or (part.partition[0].is_transactional and not is_query)
 
             # Writes that are undone need no check, and neither do the reads that have seen them.
             is_transient = part.partition in dirty_until_rollback or (part.writes and step.statement.is_undone)
@@ -79,7 +79,7 @@ class ClusterTransaction:
 
 
 def find_races(writers):
-    """Returns the partitions in which a blind write was simultaneous with another write. It may have escaped a check,
+    """Returns the partitions in which a blind write was simultaneous with another commit. It may have escaped a check,
     and timestamps decide which cells remain."""
     return {partition for partition, transactions in writers.items()
             for first, second in itertools.combinations(transactions, 2)
@@ -87,7 +87,7 @@ def find_races(writers):
 
 
 def apply_rule_2(history, counts):
-    """A cluster checks every partition that a transaction writes.
+    """A cluster checks what the writes of a transaction depend on.
 
     All writes of a transaction take effect at one moment of its COMMIT, at which its checked reads hold. Every other
     read sees the commits that ended before it, and perhaps one that is in progress."""
@@ -97,7 +97,13 @@ def apply_rule_2(history, counts):
         for partition in each.written:
             writers[partition].append(each)
 
-    races = find_races(writers)
+    # A partition that a commit only checks can have a race too.
+    users = collections.defaultdict(list)
+    for each in transactions:
+        for partition in each.written | {part.partition for _, part in each.checked if each.written}:
+            users[partition].append(each)
+
+    races = find_races(users)
     counts.update({"written partitions": len(writers), "partitions with blind races": len(races)})
 
     for each in transactions:

@@ -39,12 +39,20 @@
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 
+static void forget_counter_reads(const struct vtabi_site *site)
+{
+    for (struct vtabi_table *table = site->host->tables; table; table = table->next)
+        if (table->site == site)
+            table->counter_reads = 0;
+}
+
 /* Discards the reads that the session has recorded for validation. */
 static void discard_reads(struct vtabi_site *site)
 {
     if (site->session && !node_is_forked(site->node))
         node_txn_discard_reads(site->session);
     site->recorded_scope = NODE_READS_SEPARATE;
+    forget_counter_reads(site);
 }
 
 void vtabi_txn_end_statement(struct vtabi_site *site)
@@ -203,6 +211,7 @@ void vtabi_txn_leave(struct vtabi_table *table)
     if (--site->joined_count == 0 && site->session && !node_is_forked(site->node)) {
         node_txn_end(site->session);
         vtabi_drops_clear(site);
+        forget_counter_reads(site);
         site->has_dropped = site->has_refused_rebuild = false;
         site->has_failed_copy = site->must_roll_back = site->has_stored = false;
         site->recorded_scope = NODE_READS_SEPARATE;
@@ -467,6 +476,13 @@ static enum node_tracking choose_tracking(void *arg, const struct model_table *s
     if (!site->joined_count && !host->sentinel.is_set)
         watch_for_end(site);
     return NODE_TRACK_RECORDED;
+}
+
+void vtabi_txn_note_counter_read(struct vtabi_table *table)
+{
+    if (node_txn_get_protection(table->site->session, NULL) != NODE_PROTECT_SNAPSHOT &&
+        choose_tracking(table->site, table->binding->table) != NODE_TRACK_NONE)
+        table->counter_reads++;
 }
 
 /* Implements node_tracker.is_protected. */

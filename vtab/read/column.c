@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "model/row/cell_times.h"
+#include "vtab/connection/txn.h"
 
 #define TERMINATED_TEXT_MAX 1023 /* bytes of a text that is passed to SQLite with a final NUL */
 
@@ -102,6 +103,12 @@ static int result_row_image(struct cursor *c, sqlite3_context *context, struct b
         return BASE_OK;
     }
 
+    /* xUpdate turns the difference from one read of each counter into an increment. */
+    if (model_table_has_counters(c->binding->table))
+        for (int i = 0; i < c->binding->cell_count; i++)
+            c->table->counter_reads -=
+                c->outputs[c->binding->cells[i]].fetched_row_number == c->row.number;
+
     const int count = sqlite3_vtab_nochange(context) ? 0 : table->row_image_column;
     if (count == 0 && has_default_state(c))
         return BASE_OK;
@@ -192,6 +199,12 @@ __attribute__((noinline)) static int result_any(struct cursor *c, sqlite3_contex
     struct model_sql_value value;
     struct base_err err;
     base_err_clear(&err);
+    const int index = column - table->first_user_column;
+    const struct model_column *stored =
+        index >= 0 && index < table->column_count ? c->binding->columns[column] : NULL;
+    if (BASE_UNLIKELY(stored && stored->type->kind == MODEL_TYPE_COUNTER))
+        vtabi_txn_note_counter_read(table);
+
     int rc;
     if (column == table->row_key_column || column == table->hex_key_column)
         rc = vtabi_row_result_key(&c->row, context, column == table->hex_key_column, &err);
@@ -330,8 +343,10 @@ __attribute__((noinline)) static int result_column(struct cursor *c, sqlite3_con
     const bool is_hidden = index < 0 || index >= table->column_count;
 
     if (table->joined) {
-        if (sqlite3_vtab_nochange(context) && column != table->row_image_column)
+        if (sqlite3_vtab_nochange(context) && column != table->row_image_column) {
+            c->outputs[column].fetched_row_number = 0;
             return SQLITE_OK; /* UPDATE will not write it */
+        }
         c->outputs[column].fetched_row_number = c->row.number;
         if (!is_hidden && !c->binding->columns[column])
             table->dropped_column_read = &table->declared[index].name;

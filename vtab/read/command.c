@@ -2,6 +2,7 @@
 #include "vtab/read/cursor.h"
 
 #include "base/consistency.h"
+#include "vtab/connection/txn.h"
 
 /* Restricts the read to the columns that the statement uses. All columns are read if the
  * statement needs a row's TTL or write time, which are computed from all cells, or if the table has
@@ -144,6 +145,8 @@ __attribute__((noinline)) static int read_filters(struct cursor *c, sqlite3_valu
     for (size_t i = 0; i < c->plan.filter_count; i++) {
         struct vtabi_filter *filter = &c->filters->all[i];
         const struct model_column *column = c->binding->columns[filter->column];
+        if (column && column->type->kind == MODEL_TYPE_COUNTER)
+            vtabi_txn_note_counter_read(c->table);
         if (filter->matches_null)
             c->cmd.takes_batches = c->run.accepts_batches = false;
         if (filter->matches_null || !column || filter->op == VTABI_OP_NOT_NULL ||

@@ -157,6 +157,9 @@ struct vtabi_table {
     struct vtabi_key_set updated_keys;
     /* keys to which UPDATE OR REPLACE has moved rows since that scan */
     struct vtabi_key_set replaced_keys;
+    /* The transaction's reads of counters, other than the one from which an UPDATE computes an
+     * increment (vtabi_txn_note_counter_read()). */
+    int64_t counter_reads;
     /* What UPDATE has added to each static counter since the latest scan, by partition. */
     struct vtabi_key_set static_increments;
     struct vtabi_writer *writer; /* in the same allocation (vtab/write/write.h) */

@@ -735,6 +735,18 @@ static void undo_update_from(const struct vtabi_write *w)
 
 /* xUpdate. */
 
+/* Returns INVALID if a write of counters may depend on their values, which no commit can check. */
+static int check_no_counter_read(const struct vtabi_write *w)
+{
+    if (BASE_LIKELY(w->table->counter_reads <= 0) || vtabi_table_is_blind(w->table))
+        return BASE_OK;
+    return base_err_set(w->err, BASE_E_INVALID,
+                        "%s: in a cluster, a write to counters cannot depend on their values, "
+                        "because concurrent writes would go unnoticed; use an INT column, read the "
+                        "counters after the last write, or accept the race with last_write_wins=1",
+                        w->table->name);
+}
+
 /* Returns INVALID if a DELETE or an UPDATE may depend on the NULL of a dropped column, as in
  * `WHERE x IS NULL`. An UPDATE ... FROM is exempt, because it reads every column. */
 static int check_no_dropped_column_read(const struct vtabi_write *w)
@@ -784,6 +796,7 @@ int vtabi_update(sqlite3_vtab *vtab, int argc, sqlite3_value **argv, sqlite3_int
     };
 
     if ((rc = check_no_dropped_column_read(&w)) != BASE_OK ||
+        (argc > 1 && (rc = check_no_counter_read(&w)) != BASE_OK) ||
         (w.insert && (rc = vtabi_check_insert(&w)) != BASE_OK))
         return vtabi_report_status(vtab, rc, &err);
     base_buf_reset(&w.writer->mutation);

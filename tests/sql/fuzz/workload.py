@@ -191,10 +191,19 @@ class Workload:
                 used = [other for other in migrating if re.search(rf"\b{other.name}\b", step.template)]
                 self.remembered = self.remembered[-REMEMBERED_MAX:] + [(step, builder, table, used)]
         step.parameters = {name: draw() for name, draw in builder.parameters.items()}
+
+        # A cluster refuses a write that depends on its counters, unless the connection accepts the race.
+        accepts_race = table in self.counters and self.schema.features.is_remote
+        if accepts_race:
+            yield Step(ACTION, ringlet_only("SELECT ringlet_last_write_wins(1)"), None, connection)
         yield step
+        has_failed = self.harness.last_step_failed
+        if accepts_race:
+            yield Step(ACTION, ringlet_only("SELECT ringlet_last_write_wins(0)"), None, connection)
+
         if table and table not in self.written and table not in migrating:
             self.written.append(table)
-        if table and self.harness.last_step_failed:
+        if table and has_failed:
             # The failure may have rolled back the creation of the table.
             if table not in migrating or table in self.find_migrating_tables(connection):
                 yield from self.check_tables([table], connection)
