@@ -6,7 +6,9 @@
 
 enum {
     VERSION_WITHOUT_PLACEMENT = 1,
-    VERSION = 2,
+    VERSION_WITHOUT_RANK = 2,
+    VERSION = 3,
+    RANK_LEN = 20, /* the bytes that follow the version and make the text sort */
     FLAG_HAS_DELIVERED = 1,
     FLAG_HAS_MOVED = 2,
     CHECKSUM_LEN = 4,
@@ -78,17 +80,33 @@ static uint32_t hash_table_id(struct base_uuid table_id)
 
 /* Encoding. */
 
+/* Appends the version and the rank. Each hexadecimal digit of the rank becomes one of the letters A
+ * to P in the cursor's text, which have the same order under any collation. */
+static int put_rank(const struct cdci_cursor *c, struct base_buf *out)
+{
+    uint64_t position = 0;
+    for (size_t i = 0; i < c->log_count; i++)
+        if (c->logs[i].position > position)
+            position = c->logs[i].position;
+
+    uint8_t text[(1 + RANK_LEN) / 3 * 4] = "AwAA"; /* the version and two zeros */
+    unsigned __int128 rank = (unsigned __int128)position << 32 | (uint32_t)c->partial_events;
+    for (size_t i = sizeof text; i > 4; rank >>= 4)
+        text[--i] = (uint8_t)('A' + (rank & 15));
+    return base_base64_parse(base_slice(text, sizeof text), out);
+}
+
 static int put_fields(const struct cdci_cursor *c, struct base_uuid table_id, struct base_buf *out)
 {
-    const uint8_t head[] = {VERSION, (uint8_t)((c->has_delivered ? FLAG_HAS_DELIVERED : 0) |
-                                               (c->has_moved ? FLAG_HAS_MOVED : 0))};
     const uint64_t numbers[] = {
         c->first_read_ns,   c->truncated_epoch,   c->schema_epoch,   c->quorum,
         c->lost_log_count,  c->recovery_position, c->unlisted_count, c->partial_events,
         c->definition_hash, c->skipped_position,  c->raised_epoch,   c->placement_hash,
     };
 
-    base_buf_add(out, head, sizeof head);
+    BASE_TRY(put_rank(c, out));
+    base_buf_add_u8(out, (uint8_t)((c->has_delivered ? FLAG_HAS_DELIVERED : 0) |
+                                   (c->has_moved ? FLAG_HAS_MOVED : 0)));
     base_buf_add_le32(out, hash_table_id(table_id));
     for (size_t i = 0; i < BASE_COUNT(numbers); i++)
         base_buf_add_varint(out, numbers[i]);
@@ -165,11 +183,13 @@ static int get_cursor(struct base_slice bytes, struct base_uuid table_id, struct
         !base_get_u8(&in, &version))
         return BASE_E_INVALID;
 
-    if (version != VERSION && version != VERSION_WITHOUT_PLACEMENT) {
+    if (version < VERSION_WITHOUT_PLACEMENT || version > VERSION) {
         *problem = "is from a later release; upgrade this program";
         return BASE_E_INVALID;
     }
 
+    if (version > VERSION_WITHOUT_RANK && !base_get_raw(&in, RANK_LEN, &(struct base_slice){0}))
+        return BASE_E_INVALID;
     if (!base_get_u8(&in, &flags) || flags > (FLAG_HAS_DELIVERED | FLAG_HAS_MOVED) ||
         !base_get_u32le(&in, &table_hash))
         return BASE_E_INVALID;
