@@ -159,6 +159,12 @@ struct ringlet_export_options {
 RINGLET_API int ringlet_export(struct ringlet_store *store, const char *table,
                                const struct ringlet_export_options *options,
                                struct ArrowArrayStream *out, struct ringlet_error *error);
+/* Works like ringlet_export(), but returns numbers in place of text: decimal128(38, 0) for a
+ * VARINT, and decimal128(38, 18) for a DECIMAL without a size, unless that is in the partition key.
+ * */
+RINGLET_API int ringlet_export_numbers(struct ringlet_store *store, const char *table,
+                                       const struct ringlet_export_options *options,
+                                       struct ArrowArrayStream *out, struct ringlet_error *error);
 /* Works like ringlet_export(), but gives every column the default type for its CQL type. */
 RINGLET_API int ringlet_export_cql_types(struct ringlet_store *store, const char *table,
                                          const struct ringlet_export_options *options,

@@ -81,6 +81,17 @@ static int set_decimal(struct capi_type *type, struct base_arena *arena, int pre
     return code ? BASE_OK : BASE_E_NOMEM;
 }
 
+int capi_choose_numbers(struct capi_type *type, struct base_arena *arena)
+{
+    for (uint32_t i = 0; i < type->cql->param_count; i++)
+        BASE_TRY(capi_choose_numbers(&type->children[i], arena));
+
+    const bool is_decimal = type->cql->kind == MODEL_TYPE_DECIMAL;
+    if (type->format.code || !(is_decimal || type->cql->kind == MODEL_TYPE_VARINT))
+        return BASE_OK;
+    return set_decimal(type, arena, DIGITS_128, is_decimal ? CAPI_DEFAULT_SCALE : 0, 128);
+}
+
 int capi_type_add_dictionary(struct capi_type *type, struct base_arena *arena, const char *index,
                              bool is_ordered)
 {

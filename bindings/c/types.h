@@ -53,6 +53,10 @@ BASE_MUST int capi_check_zone(const struct capi_type *type, struct base_slice co
  * the types of its base table in `schema`. Malformed entries count as absent. */
 BASE_MUST int capi_read_types(struct base_arena *arena, const struct model_schema *schema,
                               const struct model_table *table, struct capi_type **types);
+/* Gives each DECIMAL and VARINT in `type` that would be text a decimal format of 38 digits. That of
+ * a DECIMAL has CAPI_DEFAULT_SCALE of them after the point. */
+enum { CAPI_DEFAULT_SCALE = 18 };
+BASE_MUST int capi_choose_numbers(struct capi_type *type, struct base_arena *arena);
 /* Writes a column's member of the stored object (docs/formats/catalog.md), unless it needs none.
  * `key_position` counts from 1, and is 0 outside the primary key. */
 struct base_json_writer;

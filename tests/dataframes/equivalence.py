@@ -146,7 +146,8 @@ class Equivalence:
         name = self.create("k INT PRIMARY KEY, a DECIMAL(10, 2), b decimal(20), c DECIMAL")
         self.sql(f"INSERT INTO {name} VALUES (1, -1.5, '1e19', '1.50')")
         expected = {"k": pa.array([1], pa.int32()), "a": pa.array([decimal.Decimal("-1.50")], pa.decimal128(10, 2)),
-                    "b": pa.array([decimal.Decimal(10**19)], pa.decimal128(20, 0)), "c": ["1.50"]}
+                    "b": pa.array([decimal.Decimal(10**19)], pa.decimal128(20, 0)),
+                    "c": pa.array([decimal.Decimal("1.5")], pa.decimal128(38, 18))}
         self.check_frame(self.store.table(name), pa.table(expected))
 
         for value in "1.005", "100000000":
@@ -155,6 +156,22 @@ class Equivalence:
             self.sql(f"UPDATE {name} SET a = ?", value)
             self.assertRaisesRegex(Exception, "column a: .*cql_types=True", pa.table, self.store.table(name))
             self.assertEqual(pa.table(self.store.table(name, cql_types=True))["a"].to_pylist(), [value])
+
+    def test_numbers_without_a_size(self):
+        name = self.create("k DECIMAL PRIMARY KEY, d DECIMAL, n VARINT, l LIST<DECIMAL>")
+        self.sql(f"INSERT INTO {name} VALUES ('1.5', 9, 9, '[0.5]'), ('1.50', 10, 10, NULL)")
+        frame = pandas.DataFrame.from_arrow(self.store.table(name))
+        self.assertEqual((frame["d"].sum(), frame["n"].max(), frame["l"].dropna().item()[0]), (19, 10, 0.5))
+        self.store.write(name, self.store.table(name))
+        self.assertCountEqual(self.sql(f"SELECT k, d FROM {name}"), [("1.5", "9"), ("1.50", "10")])
+
+        self.sql(f"UPDATE {name} SET d = '1E-19' WHERE d = 9")
+        self.assertRaisesRegex(Exception, "column d: .*cql_types=True", pa.table, self.store.table(name))
+
+    def test_key_refuses_digits_that_it_cannot_keep(self):
+        name = self.create("at DATETIME PRIMARY KEY")
+        for at in "2026-01-01 10:00:00.000001", datetime.datetime(2026, 1, 1, 10, 0, 0, 1):
+            self.assertRaises(ringlet.StoreError, self.store.write, name, pa.table({"at": [at]}))
 
     def test_write_is_update_or_insert(self):
         """Writes random frames to one table, and the equivalent statements to its twin."""
@@ -206,14 +223,14 @@ class Equivalence:
         renewal = pa.table({"p": [0], "c": [0], "t": [5000]})
         self.assertRaisesRegex(ringlet.StoreError, "keep their expiry", self.store.write, name, renewal, ttl_column="t")
 
-    def test_null_erases_a_static_value_only_in_an_update(self):
+    def test_null_erases_a_static_value(self):
         name = self.create("p INT, c INT, s INT STATIC, PRIMARY KEY (p, c)")
         for p, ttl_column in enumerate([None, "t"]):
-            self.sql(f"INSERT INTO {name} VALUES (?, 1, 3)", p)
-            for keys, expected in ([2], 3), ([0, 2], None):
+            for keys in [2], [0, 2]:
+                self.sql(f"INSERT INTO {name} VALUES (?, 1, 3)", p)
                 frame = pa.Table.from_pylist([{"p": p, "c": c, "s": None, "t": 0} for c in keys])
                 self.store.write(name, frame if ttl_column else frame.drop_columns("t"), ttl_column=ttl_column)
-                self.assertEqual(self.sql(f"SELECT DISTINCT s FROM {name} WHERE p = ?", p), [(expected,)])
+                self.assertEqual(self.sql(f"SELECT DISTINCT s FROM {name} WHERE p = ?", p), [(None,)])
 
     def test_where_is_sql(self):
         rng = self.rng

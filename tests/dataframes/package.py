@@ -107,6 +107,12 @@ class Package(unittest.TestCase):
         self.store.write("t", frame, partition_key="k")
         self.assertRaisesRegex(ValueError, "index k differs", self.store.write, "t", frame.assign(k=2))
 
+    def test_index_without_a_name(self):
+        frame = ROW.to_pandas()
+        self.store.write("t", frame.set_axis([7]), partition_key="k")
+        for index in pandas.date_range("2026-01-01", periods=1), ["a"], pandas.MultiIndex.from_tuples([(1, 0.5)]):
+            self.assertRaisesRegex(ValueError, "rename_axis", self.store.write, "t", frame.set_axis(index))
+
     def test_mixed_write_times(self):
         for frame in {"a": [1], "b": [1], "at": [10]}, {"b": [2], "at": [30]}:
             self.store.write("t", pa.table({"k": [1], **frame}), partition_key="k", writetime_column="at")
@@ -196,6 +202,11 @@ class Package(unittest.TestCase):
                 transfer.run("import", ["app.db", f"t{last}", "t.csv", "--partition-key=k"])
             (row,) = pa.table(self.store.table(f"t{last}").where(k=last)).to_pylist()
             self.assertEqual([row[name] for name in names], list(cases.values()))
+
+    def test_unnamed_index_of_times_in_a_file(self):
+        ROW.to_pandas().set_axis(pandas.date_range("2026-01-01", periods=1)).to_parquet("t.parquet")
+        with self.assertRaisesRegex(SystemExit, "rename_axis"):
+            transfer.run("import", ["app.db", "t", "t.parquet", "--partition-key=k"])
 
     def test_range_index_in_parquet(self):
         index = pandas.RangeIndex(5, 140_000, 2, name="k")  # more than one batch

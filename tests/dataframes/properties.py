@@ -160,7 +160,7 @@ class Properties:
                 if part.kind == "udt":
                     self.cql(part.create())
         source = self.create(model.definition)
-        table = self.store.table(source)
+        table = self.store.table(source)._as_stored()  # the model's numbers have more than 38 digits
         self.check_export(model, table)
         for count, deletions, command in (70, 0, "flush"), (12, 0.3, rng.choice(["flush", "compact"])):
             for statement in model.change(source, count, deletions):
@@ -177,8 +177,8 @@ class Properties:
                 copy = next(names) if keeps_metadata else self.create(model.definition)
                 self.store.write(copy, route(rng, table), partition_key=model.partition, clustering_key=model.clustering)
                 self.assertCountEqual(self.query(f"SELECT * FROM {copy}"), expected)
-                self.check_export(model, self.store.table(copy))
-                self.assertEqual(*({f.name: f.metadata[b"ringlet.type"] for f in pa.table(self.store.table(name)).schema}
+                self.check_export(model, self.store.table(copy)._as_stored())
+                self.assertEqual(*({f.name: f.metadata[b"ringlet.type"] for f in pa.table(self.store.table(name)._as_stored()).schema}
                                    for name in (source, copy)))
                 self.cql(f"DROP TABLE {copy}")
         self.cql(f"DROP TABLE {source}")

@@ -36,8 +36,9 @@ static inline int explain(const struct capi_builder *b, int rc, struct base_err 
                             "column %.*s: a value does not fit its Arrow type, %s; correct the "
                             "value, or read the table with cql_types=True",
                             BASE_SLICE_ARG(b->name),
-                            b->arrow_type->is_declared ? "the declared DECIMAL(p,s) or TIME(6)"
-                                                       : "which the table has from a frame");
+                            b->arrow_type->is_declared
+                                ? "the declared DECIMAL(p,s) or TIME(6)"
+                                : "which is that of a frame or a decimal of 38 digits");
     return base_err_set(err, rc, "column %.*s: %s", BASE_SLICE_ARG(b->name),
                         rc == BASE_E_INVALID ? "Arrow cannot represent CQL's empty value; replace "
                                                "it, filter it out or select other columns"

@@ -12,6 +12,7 @@
 #include "bindings/c/export/records.h"
 #include "bindings/c/store.h"
 #include "model/schema/sql_definition.h"
+#include "model/type/key.h"
 #include "model/type/type.h"
 #include "node/serial/isolation.h"
 
@@ -191,16 +192,24 @@ static int add_fields(struct scan *s, const struct ringlet_export_options *optio
     return options->writetime ? capi_records_add_time(&s->records, writetime, false, err) : BASE_OK;
 }
 
+enum types { CQL_TYPES, REMEMBERED_TYPES, NUMBERS };
+
 static int prepare(struct scan *s, const char *name, const struct ringlet_export_options *options,
-                   bool uses_cql_types, struct base_err *err)
+                   enum types types, struct base_err *err)
 {
     const struct model_table *table;
     s->schema = node_schema(s->op.node);
     BASE_TRY(capi_find_table(&s->op, s->schema, name, &table, NULL, err));
     BASE_TRY(capi_plan_init(&s->plan, &s->arena, table));
     s->plan.cmd.epoch = s->schema->epoch;
-    if (!uses_cql_types)
+    if (types != CQL_TYPES)
         BASE_TRY(capi_read_types(&s->arena, s->schema, table, &s->records.types));
+
+    /* Only text tells the partition 1.5 from the partition 1.50. */
+    for (size_t i = 0; types == NUMBERS && i < table->column_count; i++)
+        if (i >= table->partition_key_count || !model_key_contains_decimal(table->columns[i].type))
+            BASE_TRY(capi_choose_numbers(&s->records.types[i], &s->arena));
+
     s->plan.types = s->records.types;
     BASE_TRY(add_fields(s, options, err));
     for (size_t i = 0; i < options->filter_count; i++)
@@ -345,7 +354,7 @@ static void release(struct ArrowArrayStream *stream)
 }
 
 static int open_stream(struct ringlet_store *store, const char *table,
-                       const struct ringlet_export_options *options, bool uses_cql_types,
+                       const struct ringlet_export_options *options, enum types types,
                        struct ArrowArrayStream *out, struct ringlet_error *error)
 {
     static const struct ringlet_export_options defaults;
@@ -358,7 +367,7 @@ static int open_stream(struct ringlet_store *store, const char *table,
     base_arena_init(&s->arena);
     int rc = capi_begin(store, &s->op, &err);
     if (rc == BASE_OK)
-        rc = prepare(s, table, options ? options : &defaults, uses_cql_types, &err);
+        rc = prepare(s, table, options ? options : &defaults, types, &err);
     const int failure = report(s, rc, &err, error);
     if (failure)
         release(out);
@@ -369,12 +378,19 @@ int ringlet_export(struct ringlet_store *store, const char *table,
                    const struct ringlet_export_options *options, struct ArrowArrayStream *out,
                    struct ringlet_error *error)
 {
-    return open_stream(store, table, options, false, out, error);
+    return open_stream(store, table, options, REMEMBERED_TYPES, out, error);
+}
+
+int ringlet_export_numbers(struct ringlet_store *store, const char *table,
+                           const struct ringlet_export_options *options,
+                           struct ArrowArrayStream *out, struct ringlet_error *error)
+{
+    return open_stream(store, table, options, NUMBERS, out, error);
 }
 
 int ringlet_export_cql_types(struct ringlet_store *store, const char *table,
                              const struct ringlet_export_options *options,
                              struct ArrowArrayStream *out, struct ringlet_error *error)
 {
-    return open_stream(store, table, options, true, out, error);
+    return open_stream(store, table, options, CQL_TYPES, out, error);
 }

@@ -162,20 +162,17 @@ static int finish_row(struct writer *w, struct model_row_builder *row, enum mode
 }
 
 /* Builds the static row. Writing it twice at one timestamp would repeat the elements of a list, so
- * it either takes a new timestamp or is written only once. As in SQL, a NULL erases a value in
- * an update, but not in an insert. */
+ * it either takes a new timestamp or is written only once. */
 static int build_static_row(struct writer *w, const struct capi_record *record)
 {
     struct capi_load *load = w->load;
     struct capi_static_times *times = capi_find_static_times(load, record->pkey);
     struct model_row_builder row;
-    unsigned parts = record->updates_partition ? PUT_NULLS : 0;
+    unsigned parts = PUT_NULLS;
 
     /* If a row lacks a timestamp, that row writes the values, with the clock's. */
     if (!times || !(times->is_written || (times->ts == MODEL_TS_NONE && w->has_writetime)))
         parts |= PUT_VALUES;
-    if (!parts)
-        return BASE_OK;
     if (times && parts & PUT_VALUES)
         times->is_written = true;
 

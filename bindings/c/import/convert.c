@@ -1,6 +1,7 @@
 /* Converts Arrow values to serialized CQL values. A conversion keeps the value exactly, or
  * fails. The exception is an element of a vector of floats, which is rounded as it is in SQL. */
 #include "bindings/c/import/field.h"
+#include "bindings/c/types.h"
 #include "model/sql/column.h"
 #include "model/type/arith.h"
 
@@ -121,10 +122,18 @@ static int convert_decimal(const struct conversion *c)
 
     /* CQL stores the scale and then the shortest big-endian form of the unscaled value. */
     memcpy(little, c->field->values + (size_t)c->slot * len, len);
+    int32_t scale = c->field->format.scale;
+    if (len == sizeof(__int128) && scale == CAPI_DEFAULT_SCALE) {
+        /* These zeros are the padding of an export. */
+        __int128 n;
+        for (memcpy(&n, little, len); scale && n % 10 == 0; scale--)
+            n /= 10;
+        memcpy(little, &n, len);
+    }
     len += c->field->format.family == CAPI_UNSIGNED;
     while (len > 1 && little[len - 1] == (little[len - 2] & 0x80 ? 0xFF : 0))
         len--;
-    base_put_be32(bytes, (uint32_t)c->field->format.scale);
+    base_put_be32(bytes, (uint32_t)scale);
     for (size_t i = 0; i < len; i++)
         bytes[4 + i] = little[len - 1 - i];
     const struct base_slice value = base_slice(bytes, 4 + len);

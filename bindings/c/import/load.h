@@ -77,8 +77,7 @@ struct capi_record {
     struct capi_record *next;            /* in the same bucket */
     int64_t expires_s, static_expires_s; /* unless the frame has TTLs; at first the default */
     bool exists, has_static_row;
-    bool updates_partition; /* a record of this partition in this block exists */
-    bool has_other_values;  /* in regular columns that the frame omits; only if it has TTLs */
+    bool has_other_values; /* in regular columns that the frame omits; only if it has TTLs */
 };
 
 /* lookup.c. */

@@ -122,10 +122,9 @@ static void share_static_expiry(struct capi_record *next, const struct capi_reco
     while (next < end) {
         struct capi_record *first = next;
         int64_t expires_s = MODEL_EXPIRY_UNKNOWN, static_expires_s = first->static_expires_s;
-        bool has_static_row = false, updates_partition = false;
+        bool has_static_row = false;
         for (; next < end && base_slice_equal(next->pkey, first->pkey); next++) {
             has_static_row |= next->has_static_row;
-            updates_partition |= next->exists;
             if (next->has_static_row)
                 static_expires_s = next->static_expires_s;
             if (next->ckey.len && next->expires_s > expires_s)
@@ -134,7 +133,6 @@ static void share_static_expiry(struct capi_record *next, const struct capi_reco
 
         for (; first < next; first++) {
             first->has_static_row = has_static_row;
-            first->updates_partition = updates_partition;
             first->static_expires_s = expires_s > static_expires_s ? expires_s : static_expires_s;
         }
     }

@@ -144,8 +144,8 @@ class Store:
     def table(self, name: str, *, ttl: bool = False, writetime: bool = False, cql_types: bool = False) -> "Table":
         """Return a table by its CQL name or, with a connection, its SQL name. `ttl` and `writetime` add those columns.
 
-        A column has the Arrow type of the frame that created it, or that of its DECIMAL(p,s). With `cql_types`, it has the
-        default for its CQL type instead, which holds every value.
+        A column has the Arrow type of the frame that created it, or that of its DECIMAL(p,s). Other decimals and varints
+        have 38 digits. With `cql_types`, a column has the default for its CQL type instead, which holds every value.
         """
         declarations.check_no_transaction(self._connection)
         return Table(self, self._find(name, self._connection), ttl, writetime, cql_types=cql_types)
@@ -249,7 +249,7 @@ class Store:
         spare = f"{_get_spare_prefix(cql_name)}{time.time_ns():016x}{os.urandom(2).hex()}"
         declarations.check_no_transaction(self._connection)  # the scan of the spare table would refuse it
         sql_name = connection and (self._find_declaration(connection, name, cql_name) or _strip_keyspace(name))
-        copy = Table(self, spare, bool(request.ttl_column), bool(request.writetime_column))
+        copy = Table(self, spare, bool(request.ttl_column), bool(request.writetime_column))._as_stored()
         try:
             self._import(spare, capsule, request, capi.ImportResult(), progress, True)
             try:
@@ -343,6 +343,11 @@ class Table:
     selected: tuple[str, ...] = ()
     conditions: tuple[tuple[str, str, str], ...] = ()
     cql_types: bool = False
+    _function: str = dataclasses.field(default="ringlet_export_numbers", repr=False)
+
+    def _as_stored(self) -> "Table":
+        """Return the table with text for the numbers without a size, so that a copy keeps all their digits."""
+        return dataclasses.replace(self, _function="ringlet_export")
 
     def select(self, *columns: Union[str, Sequence[str]]) -> "Table":
         """Return the table with only these columns, in this order."""
@@ -383,7 +388,7 @@ class Table:
         filters = (capi.Filter * len(self.conditions))(*(capi.Filter(*map(capi.encode, c)) for c in self.conditions))
         request = capi.ExportOptions(*capi.encode_names(self.selected), filters, len(filters), self.ttl, self.writetime)
         capsule = capi.new_capsule()
-        function = "ringlet_export_cql_types" if self.cql_types else "ringlet_export"
+        function = "ringlet_export_cql_types" if self.cql_types else self._function
         self.store._call(function, self.name, byref(request), capi.get_stream(capsule))
         return capsule
 
@@ -502,7 +507,11 @@ def _export_frame(frame: Any) -> object:
         for name in frame.index.names:
             if name in frame.columns and not frame.index.get_level_values(name).equals(pandas.Index(frame[name])):
                 raise ValueError(f"the index {name} differs from the column of that name; rename or drop one of them")
-        # An index without a name would become the column __index_level_0__, and a named RangeIndex would be lost.
+        for level, name in enumerate(frame.index.names):
+            if name is None and len(frame) and frame.index.get_level_values(level).inferred_type != "integer":
+                raise ValueError('the index has values but no name; store it with rename_axis("NAME"), '
+                                 "or omit it with reset_index(drop=True)")
+        # Row numbers would become the column __index_level_0__, and a named RangeIndex would be lost.
         named = [name for name in frame.index.names if name is not None and name not in frame.columns]
         frame = (frame.reset_index(named) if named else frame).reset_index(drop=True)
     polars = sys.modules.get("polars")

@@ -104,6 +104,8 @@ def _write_parquet(reader: Any, path: str) -> int:
 def _export(store: Store, args: argparse.Namespace) -> int:
     """Replace the file only when the new one is complete."""
     table = store.table(args.table, ttl=args.ttl, writetime=args.writetime, cql_types=args.cql_types)
+    if args.is_csv:
+        table = table._as_stored()
     with tempfile.TemporaryDirectory(prefix=".ringlet-", dir=os.path.dirname(args.file) or ".") as directory:
         path = os.path.join(directory, os.path.basename(args.file))
         with pa.RecordBatchReader.from_stream(table.select(args.columns) if args.columns else table) as reader:
@@ -223,7 +225,11 @@ def _import(store: Store, args: argparse.Namespace) -> int:
     # As in Store.write, an index that pandas has saved without a name is not a column, unless the table needs it.
     needed = {*stored, *args.partition_key, *args.clustering_key}
     names = [name for name in reader.schema.names if name in needed or not _UNNAMED_INDEX.fullmatch(name)]
-    if len(names) < len(reader.schema):
+    omitted = [field.type for field in reader.schema if field.name not in names]
+    if not all(pa.types.is_integer(type) for type in omitted):
+        raise RingletError('the index of pandas has values but no name; save the frame after rename_axis("NAME"), '
+                           "or with index=False")
+    if omitted:
         print("ringlet: skipping the index of pandas; to import it, save it with a name", file=sys.stderr)
         batches = (batch.select(names) for batch in reader)
         reader = pa.RecordBatchReader.from_batches(pa.schema(map(reader.schema.field, names)), batches)
