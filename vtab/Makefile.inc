@@ -56,6 +56,8 @@ libvtab_la_SOURCES = \
 	vtab/plan/cost.c \
 	vtab/plan/cost.h \
 	vtab/plan/order.c \
+	vtab/plan/partners.c \
+	vtab/plan/partners.h \
 	vtab/plan/plan.c \
 	vtab/plan/plan.h \
 	vtab/plan/plan_private.h \
@@ -115,6 +117,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/header.h \
 	vtab/sqlite/inserts.c \
 	vtab/sqlite/inserts.h \
+	vtab/sqlite/names.c \
+	vtab/sqlite/names.h \
 	vtab/sqlite/peek.c \
 	vtab/sqlite/peek.h \
 	vtab/sqlite/row_counts.h \

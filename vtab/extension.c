@@ -173,6 +173,11 @@ void vtab_imply_keyspace(sqlite3 *db, const char *keyspace)
     vtabi_host_find(db)->implied_keyspace = keyspace;
 }
 
+void vtab_permit_transient_tables(sqlite3 *db)
+{
+    vtabi_host_find(db)->permits_transient_tables = true;
+}
+
 struct vtab_row_counts *vtab_get_row_counts(sqlite3 *db)
 {
     return &vtabi_host_find(db)->row_counts;

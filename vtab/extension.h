@@ -23,6 +23,9 @@ const char *vtab_describe_error(struct sqlite3 *db);
  * must outlive the connection, which must have the extension. */
 void vtab_imply_keyspace(struct sqlite3 *db, const char *keyspace);
 
+/* Lets the databases of ringlet_import have ordinary tables, which the caller refuses itself. */
+void vtab_permit_transient_tables(struct sqlite3 *db);
+
 /* Returns the counts of a connection that has the extension. They live as long as it does. */
 struct vtab_row_counts *vtab_get_row_counts(struct sqlite3 *db);
 

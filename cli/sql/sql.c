@@ -433,8 +433,10 @@ static int open_db(struct cli_sql *sql, struct base_err *err)
     /* The extension opens private connections. */
     sqlite3_cancel_auto_extension((void (*)(void))sqlite3_ringlet_init);
 
-    if (rc == SQLITE_OK)
+    if (rc == SQLITE_OK) {
+        vtab_permit_transient_tables(sql->db); /* see refuse_transient_tables() */
         rc = sqlite3_busy_timeout(sql->db, BUSY_TIMEOUT_MS);
+    }
     if (rc == SQLITE_OK && sql->database_file) /* fails if the file is not a database */
         rc = sqlite3_exec(sql->db, "PRAGMA schema_version", NULL, NULL, NULL);
 

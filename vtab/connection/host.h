@@ -142,12 +142,13 @@ struct vtabi_host {
      * has. */
     uint64_t aliases_hash;
     bool has_connected_alias;
-    bool has_triggers;       /* the replicated main database has some */
-    bool is_in_vfs;          /* a method of a file is running, so the connection must run no SQL */
-    bool confined;           /* by vtab_confine: SQL can reach only the default site */
-    bool is_restricted;      /* see vtabi_restrict() */
-    bool is_listing_tables;  /* prevents recursion in access.c */
-    bool has_stale_plans;    /* a prepared statement may have a plan that cannot run */
+    bool has_triggers;  /* the replicated main database has some */
+    bool is_in_vfs;     /* a method of a file is running, so the connection must run no SQL */
+    bool confined;      /* by vtab_confine: SQL can reach only the default site */
+    bool is_restricted; /* see vtabi_restrict() */
+    bool permits_transient_tables; /* see vtab_permit_transient_tables() */
+    bool is_listing_tables;        /* prevents recursion in access.c */
+    bool has_stale_plans;          /* a prepared statement may have a plan that cannot run */
     bool has_failed_rebuild; /* a CREATE or a copy has failed since the last successful CREATE */
     /* The connection's default consistency levels (BASE_CL_*). */
     int consistency, serial_consistency;

@@ -9,15 +9,46 @@
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/partitioned.h"
 
-/* Attaches an in-memory database as `name`, unless one is attached already. Returns EXISTS if the
- * name is main, temp or that of a database file. */
-static int attach_memory_database(const struct vtabi_host *host, const char *name,
+#define PAGE_COUNT_MAX 1000000 /* during an import; SQLite's default is higher */
+
+/* Lets a database grow again. Returns false unless limit_growth() has stopped it. */
+static bool allow_growth(sqlite3 *db, const char *name)
+{
+    sqlite3_stmt *row;
+    (void)!vtabi_prepare(db, &row, NULL, "PRAGMA \"%w\".max_page_count", name);
+    const bool is_limited =
+        row && sqlite3_step(row) == SQLITE_ROW && sqlite3_column_int64(row, 0) <= PAGE_COUNT_MAX;
+    sqlite3_finalize(row);
+    return is_limited && vtabi_exec(db, NULL, "PRAGMA \"%w\".max_page_count = %d", name,
+                                    PAGE_COUNT_MAX) == BASE_OK;
+}
+
+/* Makes SQLite refuse an ordinary table, whose rows would vanish with the connection. It needs a
+ * page, whereas a virtual table does not. The table that ANALYZE needs is created first. An
+ * authorizer may forbid this. */
+static void limit_growth(sqlite3 *db, const char *name)
+{
+    if (sqlite3_table_column_metadata(db, name, "sqlite_stat1", NULL, NULL, NULL, NULL, NULL, NULL))
+        (void)!vtabi_exec(db, NULL, "ANALYZE \"%w\".sqlite_master", name);
+    (void)!vtabi_exec(db, NULL, "PRAGMA \"%w\".max_page_count = 1", name);
+}
+
+/* Attaches an in-memory database as `name`, unless one is attached already. Sets *is_own unless the
+ * application has attached it. Returns EXISTS if the name is main, temp or that of a database
+ * file. */
+static int attach_memory_database(const struct vtabi_host *host, const char *name, bool *is_own,
                                   struct base_err *err)
 {
     sqlite3 *db = host->db;
     const char *file = sqlite3_db_filename(db, name);
-    if (!file && sqlite3_stricmp(name, "temp") != 0)
-        return vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name);
+    if (!file && sqlite3_stricmp(name, "temp") != 0) {
+        BASE_TRY(vtabi_exec(db, err, "ATTACH ':memory:' AS \"%w\"", name));
+        *is_own = true;
+
+        /* A large page leaves room for the definitions that change between imports. */
+        (void)!vtabi_exec(db, NULL, "PRAGMA \"%w\".page_size = 65536", name);
+        return BASE_OK;
+    }
 
     /* SQLite ignores the case of a schema's name, but two keyspaces may differ only in case. */
     const char *schema;
@@ -31,6 +62,7 @@ static int attach_memory_database(const struct vtabi_host *host, const char *nam
             err, BASE_E_EXISTS,
             "a database is already attached as %s; detach it, or attach the tables individually",
             name);
+    *is_own = allow_growth(db, name);
     return BASE_OK;
 }
 
@@ -164,6 +196,7 @@ int vtabi_import_keyspace(struct vtabi_host *host, const char *name, struct base
                           struct base_err *err)
 {
     struct vtabi_site *site;
+    bool is_own = false;
 
     BASE_TRY(vtabi_host_open_default_site(host, true, &site, err));
     if (vtabi_site_can(site, VTABI_ALTER_LOCALLY) && lacks_definitions(site->node, name))
@@ -171,7 +204,7 @@ int vtabi_import_keyspace(struct vtabi_host *host, const char *name, struct base
 
     struct model_schema *schema = node_schema(site->node);
     const struct model_keyspace *keyspace = model_schema_keyspace(schema, base_slice_str(name));
-    int rc = keyspace ? attach_memory_database(host, name, err)
+    int rc = keyspace ? attach_memory_database(host, name, &is_own, err)
                       : base_err_set(err, BASE_E_NOTFOUND,
                                      "ringlet_import: keyspace %s does not exist in %s; "
                                      "ringlet_cql('DESCRIBE KEYSPACES') lists the keyspaces",
@@ -198,6 +231,8 @@ int vtabi_import_keyspace(struct vtabi_host *host, const char *name, struct base
     if (rc == BASE_OK)
         rc = node_list_verdicts(site->session, keyspace->name, import_verdict,
                                 &(struct import){host->db, names}, err);
+    if (is_own && !host->permits_transient_tables)
+        limit_growth(host->db, name);
     model_schema_release(schema);
     return rc;
 }

@@ -1,15 +1,19 @@
 /* Refuses the comparisons that SQLite would evaluate wrongly on a strict table
  * (docs/design/sql.md). SQLite offers a virtual table no term under NOT, OR or a function, and
  * compares by storage class there, so that every number precedes every time. This file finds such
- * terms in the statement's text, with the values of its parameters.
+ * terms in the statement's text, with the values of its parameters. On any table, it refuses a
+ * partner with other spellings (partners.h), a subscript, and a hidden column that hides an outer
+ * one.
  *
  * The reader knows only operands, comparison operators, parentheses, CASE and the sources of a
  * query. It ignores whatever else it meets, because a wrong refusal would break a valid
  * statement. */
 #include "model/sql/text/token.h"
 #include "model/sql/time.h"
+#include "vtab/plan/partners.h"
 #include "vtab/plan/terms.h"
 #include "vtab/sqlite/collation.h"
+#include "vtab/sqlite/names.h"
 #include "vtab/sqlite/statement.h"
 
 #include <ctype.h>
@@ -18,6 +22,7 @@
 #define DEPTH_MAX 40      /* the reader stops at parentheses that are nested more deeply */
 #define REREADS_MAX 10000 /* of the items of row values and of the results that names refer to */
 #define INTEGER_DIGITS_MAX 19
+#define SAMPLED_ROWS 100 /* of a partner, if the statement may read only a few of its rows */
 #define ITEM_ENDS " , ) ; when else end from asc desc nulls limit "
 #define NUMERIC_FUNCTIONS                                                                          \
     " abs avg ceil ceiling count exp floor instr julianday length ln log mod pow power random "    \
@@ -26,10 +31,17 @@
 
 struct reader {
     const struct vtabi_table *table;
+    const struct vtabi_plan *plan;
     struct vtabi_text_query texts;
+    struct base_slice statement;   /* its text, or empty while a view or a trigger is read */
     struct base_slice token, rest; /* the current token, and what follows it */
     bool has_read;                 /* some text has named the table */
     bool needs_values;             /* the result depends on a parameter */
+    bool needs_rows;               /* the result depends on the rows of a partner */
+    bool has_valid_partners;       /* they have passed since their rows last changed */
+    bool uses_typed, uses_hidden;  /* the plan uses a column for get_column(), or a short name */
+    /* A search for a name has passed over the table, or over a source with unknown columns. */
+    bool has_passed_table, has_passed_unknown;
     int depth, reread_count, rc;
     struct base_err *err;
 };
@@ -42,6 +54,7 @@ struct scope {
     const struct scope *outer; /* the place of that query */
     bool is_hidden;            /* SQLite may not offer a comparison here to the planner */
     bool is_right_operand;
+    bool is_source;    /* the place is in FROM, where the query's own sources are invisible */
     bool sees_aliases; /* a name may be that of one of the query's results */
 };
 
@@ -63,6 +76,9 @@ struct operand {
     struct model_sql_value constant; /* every number is represented by the REAL 0 */
     struct base_slice digits; /* a numeric literal, or the one that replaces a column's NULL */
     struct base_slice row;    /* the text after the opening parenthesis of a row value */
+
+    struct vtabi_partner partner; /* is set if its value comes from a column of another table */
+    bool is_selected; /* it is the result of a subquery or a call, without a collation */
 };
 
 static struct operand read_operand(struct reader *r, struct scope scope);
@@ -230,16 +246,38 @@ static bool find_item(struct reader *r, const struct scope *outer, struct base_s
     return is_found;
 }
 
-/* Finds a column of the table, view or common table expression that the token `source` names. */
-static bool find_in_named(struct reader *r, struct base_slice with, struct base_slice source,
+/* Finds a column of the table that the token `source` names. `schema` has no quotes. */
+static bool find_in_table(struct reader *r, struct base_slice schema, struct base_slice source,
                           struct base_slice name, struct operand *out)
+{
+    if (sql_may_be_name(source, base_slice_str(r->table->name)) &&
+        (!schema.len || base_slice_equal_nocase(schema, base_slice_str(r->table->schema)))) {
+        r->has_passed_table = true;
+        return find_column(r, name, out);
+    }
+
+    struct vtabi_partner partner = {schema, sql_strip_quotes(source), .column = name};
+    const enum vtabi_presence presence = vtabi_find_partner(r->table->host, &partner);
+    r->has_passed_unknown |= presence == VTABI_PRESENCE_UNKNOWN;
+    if (presence == VTABI_PRESENT)
+        *out = (struct operand){.partner = partner};
+    return presence == VTABI_PRESENT;
+}
+
+/* Does the same for a table, a view or a common table expression. */
+static bool find_in_named(struct reader *r, struct base_slice with, struct base_slice schema,
+                          struct base_slice source, struct base_slice name, struct operand *out)
 {
     struct base_slice text = with, token, last = {0};
     while ((token = next_in_query(&text)).len &&
            !(sql_may_be_name(token, sql_strip_quotes(source)) && is_among(peek(text), " as ( ")))
         ;
-    if (!token.len && sql_may_be_name(source, base_slice_str(r->table->name)))
-        return find_column(r, name, out);
+    if (!token.len && find_in_table(r, schema, source, name, out))
+        return true;
+    r->has_passed_unknown |= token.len > 0;
+    if (!token.len && (sql_may_be_name(source, base_slice_str(r->table->name)) ||
+                       (schema.len && !sql_may_be_name(schema, base_slice_str(r->table->schema)))))
+        return false;
     if (!token.len)
         text = vtabi_get_view_text(&r->texts, source);
 
@@ -263,10 +301,9 @@ static bool find_in_sources(struct reader *r, struct scope scope, struct base_sl
         if (!is_among(last, " from join , replace ignore abort fail rollback "))
             continue;
 
-        bool is_other = false; /* the source is in another database */
-        struct base_slice with = scope.with;
+        struct base_slice with = scope.with, schema = {0};
         if (sql_token_is(peek(text), ".") && sql_next_token(&text).len) {
-            is_other = !sql_may_be_name(token, base_slice_str(r->table->schema));
+            schema = sql_strip_quotes(token);
             token = sql_next_token(&text);
             with.len = 0;
         }
@@ -280,7 +317,7 @@ static bool find_in_sources(struct reader *r, struct scope scope, struct base_sl
             (has_alias || !sql_may_be_name(token, qualifier)))
             continue;
 
-        bool is_found = !is_other && find_in_named(r, with, token, name, out);
+        bool is_found = find_in_named(r, with, schema, token, name, out);
         if (sql_token_is(sql_next_token(&inside), "(") && sql_token_is(peek(inside), "select"))
             out->is_indirect = is_found =
                 find_item(r, &(struct scope){.with = with}, inside, name, 0, out);
@@ -291,18 +328,36 @@ static bool find_in_sources(struct reader *r, struct scope scope, struct base_sl
     return false;
 }
 
+/* Refuses a name that no source of its query shows, if SQLite takes it for a hidden column of the
+ * table although an outer query has a column of that name. Returns true if it is a hidden one. */
+static bool check_hidden_name(struct reader *r, const struct scope *outer, struct base_slice name)
+{
+    const bool is_hidden = vtabi_find_column(r->table, name) >= 0;
+    for (; is_hidden && r->uses_hidden && outer; outer = outer->outer)
+        if (!outer->is_source && find_in_sources(r, *outer, NO_NAME, name, &(struct operand){0}))
+            r->rc = base_err_set(r->err, BASE_E_INVALID,
+                                 "%s: the hidden column %.*s hides a column of an outer query: "
+                                 "qualify the name with the table that you mean",
+                                 r->table->name, BASE_SLICE_ARG(name));
+    return is_hidden;
+}
+
 /* Returns what a name in an expression stands for. */
 static struct operand resolve(struct reader *r, struct scope scope, struct base_slice qualifier,
                               struct base_slice name)
 {
     struct operand out = {0};
+    r->has_passed_table = r->has_passed_unknown = false;
     if (!scope.outer || find_in_sources(r, scope, qualifier, name, &out) ||
         (scope.sees_aliases && !qualifier.len &&
          find_item(r, scope.outer, scope.query, name, 0, &out)))
         return out;
 
     /* A name without a qualifier may belong to a source whose columns are unknown. */
-    if (qualifier.len || !scope.sources.len)
+    const bool may_be_own = r->has_passed_unknown;
+    if (!qualifier.len && r->has_passed_table && check_hidden_name(r, scope.outer, name))
+        return out;
+    if (qualifier.len || !(may_be_own || scope.outer->is_source))
         out = resolve(r, *scope.outer, qualifier, name);
     out.is_outer = true;
     return out;
@@ -312,6 +367,8 @@ static struct operand resolve(struct reader *r, struct scope scope, struct base_
 
 static void refuse(struct reader *r, const struct sql_declared_column *column, const char *remedy)
 {
+    if (!r->table->binding->is_strict)
+        return;
     r->rc = base_err_set(r->err, BASE_E_INVALID,
                          "%s.%.*s: SQLite may compare without the column's type here: %s",
                          r->table->name, BASE_SLICE_ARG(column->name), remedy);
@@ -336,6 +393,9 @@ static void check_side(struct reader *r, struct operand a, struct operand b, boo
 {
     const struct model_sql_value *given = &b.constant;
     const struct model_type *type = a.type;
+    if (!r->table->binding->is_strict)
+        return;
+
     is_hidden |= a.is_untyped || a.lacks_affinity || a.is_outer;
     a.is_untyped |= a.lacks_affinity && given->kind == MODEL_SQL_REAL;
     r->needs_values |=
@@ -389,12 +449,55 @@ static void check_side(struct reader *r, struct operand a, struct operand b, boo
         refuse(r, a.column, "give the value in the form that the column returns");
 }
 
+/* Checks the comparison of a column of the table with one of an ordinary table, in this order. */
+static void check_partner(struct reader *r, struct operand left, struct operand right,
+                          bool is_hidden)
+{
+    const struct operand own = left.column ? left : right, other = left.column ? right : left;
+    struct vtabi_partner partner = other.partner;
+    if (!own.column || own.is_formatted || !sql_has_collation(own.type) || !partner.is_ordinary ||
+        r->rc != BASE_OK)
+        return;
+
+    /* The left operand decides the collation, unless it has none or an operand names one. */
+    const bool has_own_collation = !own.is_untyped && (left.column || left.is_selected);
+    if (has_own_collation || own.is_collated || other.is_collated)
+        partner.collation = VTABI_PARTNER_TYPED;
+
+    /* The cursor compares by type, if it receives the term. */
+    const bool is_offered = !is_hidden && !own.is_untyped && !own.is_outer && !own.lacks_affinity;
+    if (is_offered && (r->plan->binary_arguments || partner.collation == VTABI_PARTNER_TYPED))
+        return;
+
+    r->needs_rows = true;
+    if (r->has_valid_partners)
+        return;
+
+    const bool reads_all = r->plan->is_full_scan || vtabi_may_discard_unmatched(r->statement);
+    const int rc = vtabi_check_partner(r->table->host->db, &partner, own.type, own.column->format,
+                                       reads_all ? -1 : SAMPLED_ROWS, r->err);
+    if (rc != BASE_OK)
+        r->rc =
+            base_err_wrap(r->err, rc, "%s.%.*s", r->table->name, BASE_SLICE_ARG(own.column->name));
+}
+
+/* Checks the columns of the two queries around EXCEPT or INTERSECT. `next` is the second. */
+static void check_compound(struct reader *r, struct scope scope, struct base_slice next)
+{
+    struct operand x, y;
+    for (int i = 1; scope.outer && find_item(r, scope.outer, scope.query, NO_NAME, i, &x) &&
+                    find_item(r, scope.outer, next, NO_NAME, i, &y);
+         i++)
+        check_partner(r, x, y, true);
+}
+
 /* Checks a comparison of two values or of two row values. */
 static void check(struct reader *r, struct scope scope, struct operand a, struct operand b,
                   bool is_range)
 {
     check_side(r, a, b, is_range, scope.is_hidden);
     check_side(r, b, a, is_range, scope.is_hidden);
+    check_partner(r, a, b, scope.is_hidden);
 
     /* A subquery gives an expression the collation BINARY, which prevails on the left. */
     if (is_range && a.is_indirect && b.column && !b.is_collated)
@@ -406,6 +509,7 @@ static void check(struct reader *r, struct scope scope, struct operand a, struct
                     find_item(r, &scope, b.row, NO_NAME, i, &y);
          i++) {
         x.is_indirect = y.is_indirect = true;
+        scope.is_hidden |= y.column && sql_token_is(peek(b.row), "select");
         check(r, scope, x, y, is_range);
     }
 }
@@ -576,6 +680,7 @@ static void add_result(struct base_slice opener, struct operand item, bool is_fi
     result->is_parameter = is_parameter;
     result->is_untyped = result->column != NULL;
     result->is_numeric &= sql_token_is(opener, "(");
+    result->is_selected = true;
     result->is_formatted |= is_among(opener, " date time datetime time_bucket ");
     if (is_among(opener, " nullif date time datetime time_bucket ") && !result->column)
         *result = (struct operand){0};
@@ -598,6 +703,7 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
     const bool is_case = sql_token_is(opener, "case");
     struct base_slice clause = opener, last = opener; /* `last` is empty after an operand */
     const struct base_slice text = get_unread(r);
+    scope.is_source |= sql_token_is(opener, "join");
     struct scope outer = scope;
     struct operand result = {0}, previous = {0};
     int result_count = 0;
@@ -613,6 +719,8 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
             scope.with = outer.with = r->rest;
         if (is_among(r->token, " select update delete "))
             scope = enter_query(&outer, get_unread(r));
+        if (sql_token_is(r->token, "except") || sql_token_is(r->token, "intersect"))
+            check_compound(r, scope, r->rest);
         if (sql_token_is(opener, "cast") && accept_any(r, " as ")) {
             result = read_cast_type(r);
             continue;
@@ -637,6 +745,8 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
         const struct base_slice first = r->token, rest = r->rest;
         struct scope inner = scope;
         inner.is_hidden |= sql_token_is(last, "not");
+        inner.is_source |=
+            sql_token_is(clause, "from") || (sql_token_is(clause, "on") && sql_token_is(last, ","));
         struct operand item = read_operand(r, inner);
         const bool is_whole = last.len && !is_among(last, " and or not ") &&
                               (!r->token.len || is_among(r->token, ITEM_ENDS));
@@ -721,9 +831,8 @@ static char *expand(sqlite3_stmt *statement)
 }
 
 /* Reads a text, and again with the values of its parameters if they matter. */
-static void read_text(void *reader, struct base_slice text, sqlite3_stmt *statement)
+static void read_text(struct reader *r, struct base_slice text, sqlite3_stmt *statement)
 {
-    struct reader *r = reader;
     if (!r->needs_values || !statement) {
         r->rest = text;
         r->reread_count = 0;
@@ -735,34 +844,80 @@ static void read_text(void *reader, struct base_slice text, sqlite3_stmt *statem
     if (expanded)
         read_text(r, base_slice_str(expanded), NULL);
     sqlite3_free(expanded);
+}
+
+/* Returns true if the plan uses the user's column at this position, and that has elements. */
+static bool uses_collection(const struct reader *r, int i)
+{
+    const int declared = r->table->first_user_column + i;
+    const struct model_column *column = r->table->binding->columns[declared];
+    return vtabi_is_column_used(r->plan->columns_used, declared) && column &&
+           !model_type_is_scalar(column->type);
+}
+
+static void check_text(void *reader, struct base_slice text, sqlite3_stmt *statement)
+{
+    struct reader *r = reader;
+    const struct vtabi_table *t = r->table;
     r->has_read = true;
+    r->statement = statement ? text : NO_NAME;
+
+    const bool has_bracket = memchr(text.data, '[', text.len) != NULL;
+    for (int i = 0; has_bracket && i < t->column_count; i++)
+        if (uses_collection(r, i) &&
+            vtabi_has_subscript(text, sql_get_column_name(&t->declared[i])))
+            r->rc =
+                base_err_set(r->err, BASE_E_INVALID,
+                             "%s: SQLite reads a subscript as an alias: select an element "
+                             "with ->>, as in m ->> 'key' or l ->> 0, or put AS before an alias",
+                             t->name);
+
+    if ((r->uses_typed && t->binding->is_strict) ||
+        ((r->uses_typed || r->uses_hidden) && vtabi_may_have_several_sources(text)))
+        read_text(r, text, statement);
 }
 
 int vtabi_check_comparisons(const struct vtabi_table *table, const struct vtabi_plan *plan,
                             struct base_err *err)
 {
-    const int known = (int)vtabi_plan_get_history(table->host, plan)->comparisons;
-    if (known == VTABI_TEXT_SAFE || !table->binding->is_strict)
+    const struct vtabi_plan_history *known = vtabi_plan_get_history(table->host, plan);
+    const bool has_valid_partners =
+        known->rows_version && known->rows_version == vtabi_get_rows_version(table->host->db);
+    if (known->comparisons == VTABI_TEXT_SAFE ||
+        (known->comparisons == VTABI_TEXT_NEEDS_ROWS && has_valid_partners))
         return BASE_OK;
 
     struct reader r = {
-        table, .needs_values = known == VTABI_TEXT_NEEDS_VALUES, .err = err,
-        .texts = {table->name, .includes_waiting = true, .visit = read_text, .ctx = &r}};
+        table,
+        plan,
+        .texts = {table->name, .includes_waiting = true, .visit = check_text, .ctx = &r},
+        .needs_values = known->comparisons == VTABI_TEXT_NEEDS_VALUES,
+        .has_valid_partners = has_valid_partners,
+        .err = err};
     bool is_affected = false;
-    for (int i = 0, bit = table->first_user_column; !is_affected && i < table->column_count;
-         i++, bit++)
-        is_affected = vtabi_is_column_used(plan->columns_used, bit) && get_column(&r, i).column;
+    for (int i = 0, bit = table->first_user_column; i < table->column_count; i++, bit++) {
+        if (!vtabi_is_column_used(plan->columns_used, bit))
+            continue;
+        r.uses_typed = r.uses_typed || get_column(&r, i).column;
+        is_affected |= r.uses_typed || uses_collection(&r, i);
+    }
+    for (int kind = 0; kind < VTABI_HIDDEN_KINDS; kind++)
+        r.uses_hidden |= table->hidden[kind][1] >= 0 &&
+                         vtabi_is_column_used(plan->columns_used, table->hidden[kind][1]);
 
     /* Listing the views and triggers costs a query, so they are read only if no statement names the
      * table itself. */
-    for (int pass = 0; is_affected && !r.has_read && pass < 2; pass++) {
+    for (int pass = 0; (is_affected || r.uses_hidden) && !r.has_read && pass < 2; pass++) {
         r.texts.skips_stored = pass == 0;
         BASE_TRY(base_err_explain(err, vtabi_visit_texts(table->host->db, &r.texts),
                                   "read the statement"));
     }
+    BASE_TRY(r.rc);
 
-    if (r.rc == BASE_OK)
-        vtabi_plan_get_history(table->host, plan)->comparisons =
-            r.needs_values ? VTABI_TEXT_NEEDS_VALUES : VTABI_TEXT_SAFE;
-    return r.rc;
+    struct vtabi_plan_history *history = vtabi_plan_get_history(table->host, plan);
+    history->rows_version = r.needs_rows ? vtabi_get_rows_version(table->host->db) : 0;
+    history->comparisons = r.needs_values ? VTABI_TEXT_NEEDS_VALUES
+                           : r.needs_rows ? VTABI_TEXT_NEEDS_ROWS
+                                          : VTABI_TEXT_SAFE;
+    return BASE_OK;
 }

@@ -210,7 +210,13 @@ struct vtabi_plan_history {
     uint64_t match_count, operand_hash;
     bool is_k_as_written, has_no_stored_sql; /* results of vtab/search/search_text.c */
     /* What vtabi_check_comparisons() has found in the statement's text. */
-    enum { VTABI_TEXT_UNEXAMINED, VTABI_TEXT_SAFE, VTABI_TEXT_NEEDS_VALUES } comparisons;
+    enum {
+        VTABI_TEXT_UNEXAMINED,
+        VTABI_TEXT_SAFE,
+        VTABI_TEXT_NEEDS_ROWS, /* of a partner (partners.h) */
+        VTABI_TEXT_NEEDS_VALUES
+    } comparisons;
+    uint64_t rows_version;   /* at which its partners have passed, or 0 */
     uint64_t quiet_until_ns; /* see vtabi_usage_end() */
 };
 

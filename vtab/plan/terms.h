@@ -90,8 +90,8 @@ enum vtabi_comparison vtabi_get_comparison(enum vtabi_op op);
 BASE_MUST int vtabi_check_retested_terms(const struct vtabi_table *table,
                                          const struct vtabi_binding *binding, const char *idx_str,
                                          size_t count, sqlite3_value **argv, struct base_err *err);
-/* Returns INVALID, with the remedy, if the table is strict and the text of the running statement
- * has a comparison that SQLite would evaluate wrongly. Call it once for each execution of a plan,
+/* Returns INVALID, with the remedy, if the text of the running statement has a comparison or a name
+ * that SQLite would misread. Call it once for each execution of a plan,
  * from xFilter. It may also fail with NOMEM. */
 BASE_MUST int vtabi_check_comparisons(const struct vtabi_table *table,
                                       const struct vtabi_plan *plan, struct base_err *err);

@@ -429,7 +429,7 @@ static inline int enter_plan(struct cursor *c, const char *idx_str, sqlite3_valu
     c->run.visited_rows_max = UINT64_MAX;
     if (c->plan.needs_filtering)
         BASE_TRY(vtabi_scan_check_permitted(c, err));
-    if (is_first && c->binding->is_strict && !c->prepared.has_safe_text) {
+    if (is_first && !c->prepared.has_safe_text) {
         BASE_TRY(vtabi_check_comparisons(c->table, &c->plan, err));
         c->prepared.has_safe_text = get_history(c)->comparisons == VTABI_TEXT_SAFE;
     }

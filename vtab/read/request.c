@@ -611,6 +611,16 @@ __attribute__((noinline)) static int convert_bounds(struct vtabi_request *reques
         BASE_TRY(convert_bound(request, upper, false, plan->upper == VTABI_BOUND_STRICT, column,
                                argv, (size_t)(*used)++, matches_nothing, err));
 
+    /* An empty value is stored before all others, but is NULL, and so in no range. */
+    const enum model_empty empty = model_type_traits[column->type->kind]->empty;
+    if (!lower->is_bounded &&
+        (empty == MODEL_EMPTY_DISTINCT ||
+         (empty == MODEL_EMPTY_JSON_ONLY && !node_is_cql_only(request->table->site->node)))) {
+        lower->is_bounded = lower->strict = true;
+        BASE_TRY(model_ckey_put_bound(column->type, column->descending, BASE_SLICE_LIT(""), 0,
+                                      lower->bytes, err));
+    }
+
     /* NaN is stored after infinity, but is in no range. */
     if (!upper->is_bounded && vtabi_has_signed_zeros(column->type)) {
         upper->is_bounded = true;

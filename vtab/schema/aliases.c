@@ -5,6 +5,8 @@
 #include "vtab/pages/vfs.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/partitioned.h"
+#include "vtab/sqlite/names.h"
+#include "vtab/sqlite/statement.h"
 
 enum { SPARE_ALIASES_MAX = 256 }; /* of tables that other clients have dropped */
 
@@ -195,10 +197,35 @@ static int refuse_use(struct vtabi_table *table, struct base_err *err)
                         table->name, table->name, table->name);
 }
 
+/* Returns true if the calling statement seeks the table in a database that lacks it. */
+static bool names_wrong_database(const struct vtabi_table *table)
+{
+    sqlite3 *db = table->host->db;
+    struct vtabi_qualified_names it = {.text = vtabi_find_caller(db, table->name)};
+    bool is_wrong = false;
+    for (struct base_slice schema;
+         !is_wrong && (schema = vtabi_next_database_of(&it, table->name)).len;) {
+        if (sql_is_one_of(schema, "main " VTABI_PARTITIONED))
+            continue;
+
+        sqlite3_stmt *row;
+        (void)!vtabi_prepare(db, &row, NULL,
+                             "SELECT 1 FROM \"%.*w\".sqlite_master WHERE type IN ('table', 'view') "
+                             "AND name = %Q COLLATE NOCASE",
+                             BASE_SLICE_ARG(schema), table->name);
+        is_wrong = !row || sqlite3_step(row) == SQLITE_DONE;
+        sqlite3_finalize(row);
+    }
+    return is_wrong;
+}
+
 int vtabi_alias_check_use(struct vtabi_table *table, struct base_err *err)
 {
     sqlite3 *db = table->host->db;
     const char *schema;
+    if (names_wrong_database(table))
+        return refuse_use(table, err);
+
     for (int i = 2; (schema = vtabi_get_schema_name(db, i)); i++)
         if ((vtabi_get_path(db, schema) || vtabi_file_find(db, schema)) &&
             may_use_alias(table, schema, "type = 'trigger'"))

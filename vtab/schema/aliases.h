@@ -30,10 +30,10 @@ void vtabi_aliases_reconnect(struct vtabi_host *host);
 BASE_MUST int vtabi_alias_connect(struct vtabi_alias *alias, const char *schema, const char *name,
                                   struct base_err *err);
 /* SQLite lets an alias stand for a missing table of any database. The first function returns
- * NOTFOUND if the main database has no view or trigger, or if a trigger of an attached file may be
- * the caller. The second does if the alias `table` may be the target of the running write,
- * and not that of a trigger. They set table->is_outdated if the statement may only have been
- * prepared with an old schema. */
+ * NOTFOUND if the statement names such a table, if the main database has no view or trigger, or if
+ * a trigger of an attached file may be the caller. The second does if the alias `table` may be the
+ * target of the running write, and not that of a trigger. They set table->is_outdated if the
+ * statement may only have been prepared with an old schema. */
 BASE_MUST int vtabi_alias_check_use(struct vtabi_table *table, struct base_err *err);
 BASE_MUST int vtabi_alias_check_write(struct vtabi_table *table, struct base_err *err);
 /* Returns INVALID if the running INSERT has already written the rows that the alias `table` is

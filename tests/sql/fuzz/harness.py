@@ -31,6 +31,7 @@ REFUSAL = re.compile("|".join([
     "a number is not a time",  # This and the next two are the rules of strict tables.
     "this number may have been rounded",
     "SQLite may compare without the column's type",
+    "in another form, which SQLite would not match",  # An ordinary table has other spellings than its partner.
     "would read its own rows",  # An INSERT in a cluster reads its table again through a stored view.
     "SQLite does not report which INSERT",  # A trigger has two for one table, with different columns or OR ABORT.
     "sees only after COMMIT",  # CQL uses the name of a table that the transaction has dropped or renamed.

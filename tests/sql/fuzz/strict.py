@@ -34,6 +34,10 @@ TESTS = ["{0} = {1}", "{0} <> {1}", "{0} < {1}", "{1} <= {0}", "{0} IS NOT {1}",
          "(0, {0}) BETWEEN (0, {1}) AND (0, {1})", "CASE {0} WHEN {1} THEN 1 ELSE 0 END"]
 CONTEXTS = ["{}", "NOT {}", "NOT (k < 9 AND {})", "({} OR k + 1 = 0)", "iif({}, 1, 0)", "CASE WHEN {} THEN 1 END", "({}) = 1",
             "k-:minus AND NOT {}", "EXISTS (SELECT 1 WHERE {})"]
+PARTNER_QUERIES = ["SELECT count(*) FROM partner WHERE v NOT IN (SELECT {} FROM typed)",
+                   "SELECT k FROM typed WHERE NOT EXISTS (SELECT 1 FROM partner WHERE v = {})",
+                   "SELECT k FROM typed LEFT JOIN partner ON partner.v = typed.{} WHERE v IS NULL",
+                   "SELECT k FROM typed WHERE {} NOT IN (SELECT v FROM partner)"]
 
 
 def generate_comparisons(seed):
@@ -57,3 +61,12 @@ def generate_comparisons(seed):
             yield Step(CONTENTS, query, {"v": value, "minus": -1})
         else:
             yield Step(ROWS, f"{query} {MAY_REFUSE_FORM}", {"v": value, "minus": -1})
+
+    # The operands come from an ordinary table.
+    yield Step(DEFINE, "CREATE TABLE partner(v)")
+    for name in (name for name in columns if columns[name].startswith(("DATETIME", "TIMESTAMP", "UUID", "TIMEUUID"))):
+        rank, form = rng.randrange(2), rng.randrange(2)
+        yield Step(WRITE, "DELETE FROM partner")
+        yield Step(WRITE, f"INSERT INTO partner VALUES ({either(literal(FORMS[columns[name]][rank][form]), rank)})")
+        for query in PARTNER_QUERIES:
+            yield Step(ROWS, f"{query.format(name)} {MAY_REFUSE_FORM}") if form else Step(CONTENTS, query.format(name))
