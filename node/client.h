@@ -358,11 +358,12 @@ BASE_MUST int node_insert_if_absent(struct node_session *session, const struct m
 /* Returns how many mutations node_upsert_rows() takes, and looks up at once. */
 unsigned node_max_grouped_upserts(struct node_session *session, const struct model_table *table);
 /* Works like node_write_rows() for mutations that each insert one row. If that row exists, the
- * cells of each column whose `is_default[id]` is not 0 are left out. The session's transaction must
- * be open. After an error, some of the rows may be in it. */
+ * cells of each column whose `is_default[id]` is not 0 are left out. `flags` is a set of enum
+ * node_insert_flag. The session's transaction must be open. After an error, some of the rows may be
+ * in it. */
 BASE_MUST int node_upsert_rows(struct node_session *session, const struct model_table *table,
                                const struct model_write *spec, const uint8_t *is_default,
-                               struct base_err *err);
+                               unsigned flags, struct base_err *err);
 /* Records that a write has failed with `rc` after its statement has succeeded. The open transaction
  * then fails every write and its commit with that error. */
 void node_txn_abort(struct node_session *session, int rc, const struct base_err *err);

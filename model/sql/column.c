@@ -158,6 +158,20 @@ static bool is_float(const struct model_type *type, const struct model_sql_value
             modeli_double_parse(base_buf_view(&printed), &shortest) && shortest == n);
 }
 
+/* Returns true for a 64-bit integer, or its text, that a double cannot hold. */
+static bool is_rounded_integer(const struct model_sql_value *in)
+{
+    uint8_t bytes[sizeof(int64_t)];
+    struct base_buf integer = base_buf_fixed(bytes, sizeof bytes);
+    if (in->kind == MODEL_SQL_REAL ||
+        (in->kind != MODEL_SQL_INTEGER && memchr(in->bytes.data, 'e', in->bytes.len)) ||
+        model_value_from_sql(model_type_scalar(MODEL_TYPE_BIGINT), in, &integer, NULL) != BASE_OK ||
+        integer.len != sizeof bytes)
+        return false;
+    const int64_t n = (int64_t)base_get_be64(bytes);
+    return (__int128)(double)n != n;
+}
+
 int model_sql_check_key(const struct model_type *type, const struct model_sql_value *in,
                         struct base_err *err)
 {
@@ -172,6 +186,10 @@ int model_sql_check_key(const struct model_type *type, const struct model_sql_va
                          "them, or declare the column as TEXT"
                        : "a key of DATETIME cannot keep digits beyond the millisecond: declare the "
                          "column as DATETIME(6), or remove them");
+        if (type->kind == MODEL_TYPE_DOUBLE && is_rounded_integer(in))
+            return base_err_set(
+                err, BASE_E_INVALID,
+                "a key of REAL would round this integer: declare the column as INTEGER");
         if (type->kind == MODEL_TYPE_FLOAT && model_sql_get_number(in, &n) &&
             !is_float(type, in, n))
             return base_err_set(err, BASE_E_INVALID,

@@ -346,7 +346,8 @@ static int write_partitions(struct node_session *session, const struct model_wri
     if (rc == BASE_E_CONDITION && written == 0)
         return report_race(err);
     if (rc == BASE_E_CONDITION)
-        (void)base_err_set(err, rc, "another connection wrote the next row first");
+        rc = base_err_set(err, session->conditional.has_upserts ? BASE_E_CONFLICT : rc,
+                          "another connection wrote the next row first");
     if (rc == BASE_OK && !is_dry_run)
         rc = write_unconditionally(session, spec, items, err);
 
@@ -424,6 +425,7 @@ static int commit(struct node_session *session, const struct node_write_request 
 static void end(struct node_session *session)
 {
     nodei_forget_values(session);
+    session->conditional.has_upserts = false;
     nodei_protocol_checked.end(session); /* discards the reads of transactional tables */
 }
 

@@ -17,6 +17,7 @@ struct nodei_conditional_state {
     struct nodei_precondition *preconditions;
     size_t precondition_cap;
     bool is_local_serial; /* every conditional write requested LOCAL_SERIAL */
+    bool has_upserts;     /* a failed precondition need not mean a duplicate key */
 };
 
 #endif

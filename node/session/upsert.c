@@ -27,6 +27,7 @@ struct upsert {
     const struct model_table *table;
     const struct model_write *spec;
     const uint8_t *is_default;
+    unsigned flags;
     bool backdates;
     struct base_buf row, mutation;
 };
@@ -176,8 +177,27 @@ int nodei_check_defaulted_rows(struct node_session *session, struct base_err *er
     return BASE_OK;
 }
 
-static int write_row(struct upsert *u, const struct lookup *l, struct base_err *err)
+/* Over plain CQL, inserts the only row of a statement at once, so that losing a race is no
+ * error. */
+static int try_insert_alone(const struct upsert *u, struct lookup *l, struct base_err *err)
 {
+    const struct node_write_request write = {u->table, u->spec, .txn = &u->session->txn};
+    const int rc = nodei_try_insert_alone(u->session, &write, &l->target, u->flags, err);
+    if (rc != BASE_E_CONDITION)
+        return rc;
+    base_err_clear(err);
+    l->exists = true;
+    return BASE_OK;
+}
+
+static int write_row(struct upsert *u, struct lookup *l, struct base_err *err)
+{
+    if (!l->exists && u->flags & NODE_INSERT_ONLY_ROW)
+        BASE_TRY(try_insert_alone(u, l, err));
+    if (l->target.is_written)
+        return BASE_OK;
+    u->session->conditional.has_upserts |= !l->exists;
+
     struct model_write spec = *u->spec;
     spec.mutation_count = 1;
     spec.mutations = l->target.bytes;
@@ -221,10 +241,11 @@ static int look_up(const struct upsert *u, struct lookup *lookups, struct base_e
 }
 
 int node_upsert_rows(struct node_session *session, const struct model_table *table,
-                     const struct model_write *spec, const uint8_t *is_default,
+                     const struct model_write *spec, const uint8_t *is_default, unsigned flags,
                      struct base_err *err)
 {
-    struct upsert u = {session, table, spec, is_default, .backdates = backdates(session, table)};
+    struct upsert u = {session,    table, spec,
+                       is_default, flags, .backdates = backdates(session, table)};
     struct lookup *lookups = calloc(spec->mutation_count, sizeof *lookups);
     if (!lookups)
         return base_err_no_memory(err, "insert");

@@ -20,13 +20,28 @@ static bool is_target(const struct vtabi_write_head *head, const struct vtabi_in
            (!head->schema.len || sql_may_be_name(head->schema, base_slice_str(search->schema)));
 }
 
-/* Returns the event of a CREATE TRIGGER. Its word is reserved, so it cannot be the name. */
-static enum vtabi_event read_event(struct base_slice text)
+/* Advances past the event of a CREATE TRIGGER. Its word is reserved, so it cannot be the name. */
+static enum vtabi_event read_event(struct base_slice *text)
 {
     enum vtabi_event event = VTABI_EVENT_NONE;
-    while (text.len && event == VTABI_EVENT_NONE)
-        event = vtabi_parse_event(sql_next_token(&text));
+    for (struct base_slice token; !event && (token = sql_next_token(text)).len;)
+        event = sql_token_is(token, "replace") ? event : vtabi_parse_event(token);
     return event;
+}
+
+/* Returns false if `clause`, which follows a trigger's UPDATE, lists only columns that are absent
+ * from the text of the write. */
+static bool may_assign(struct base_slice body, struct base_slice clause)
+{
+    if (!sql_token_is(sql_next_token(&clause), "of"))
+        return true;
+    do {
+        const struct base_slice name = sql_strip_quotes(sql_next_token(&clause));
+        for (struct base_slice text = body, token; (token = sql_next_token(&text)).len;)
+            if (base_slice_equal_nocase(sql_strip_quotes(token), name))
+                return true;
+    } while (sql_token_is(sql_next_token(&clause), ","));
+    return false;
 }
 
 /* Returns true if the action of a foreign key can change the table of a trigger. */
@@ -50,10 +65,14 @@ static bool has_cascade(sqlite3 *db, const struct vtabi_stored_sql *trigger)
 static bool can_fire(sqlite3 *db, const struct vtabi_write_head *head, struct base_slice body,
                      const struct vtabi_stored_sql *trigger)
 {
-    const enum vtabi_event event = read_event(trigger->sql);
+    struct base_slice clause = trigger->sql;
+    const enum vtabi_event event = read_event(&clause);
     const bool is_same_table = sql_may_be_name(head->target, trigger->name);
-    if (event == VTABI_EVENT_INSERT || (is_same_table && event == head->event))
-        return is_same_table && event == head->event;
+    if (is_same_table && event == head->event &&
+        (event != VTABI_EVENT_UPDATE || may_assign(body, clause)))
+        return true;
+    if (event == VTABI_EVENT_INSERT)
+        return false;
 
     /* An upsert updates rows, and REPLACE, which may be the table's policy, deletes them. */
     if (is_same_table && head->event == VTABI_EVENT_INSERT && event == VTABI_EVENT_UPDATE &&
@@ -75,7 +94,8 @@ static void follow_write(struct walk *walk, struct base_slice text, struct base_
     if (is_target(&head, walk->search))
         walk->search->visit(walk->search->ctx, &head);
 
-    for (struct vtabi_stored_sql *s = walk->stored; s && head.event; s = s->next) {
+    /* Any other statement, such as DROP TABLE, reaches triggers only through foreign keys. */
+    for (struct vtabi_stored_sql *s = walk->stored; s; s = s->next) {
         if (!s->is_trigger || s->is_searched || !can_fire(walk->db, &head, text, s))
             continue;
 

@@ -539,7 +539,8 @@ bool vtabi_may_return_column(struct base_slice clause, struct base_slice column,
     bool starts_item = is_visible;
     for (struct base_slice text = clause; text.len;) {
         const struct base_slice token = sql_next_token(&text);
-        if ((starts_item && sql_token_is(token, "*")) || sql_may_be_name(token, column))
+        if ((starts_item && sql_token_is(token, "*")) ||
+            (sql_may_be_name(token, column) && (token.data[0] != '\'' || token.data[-1] == '.')))
             return true;
         if (sql_token_is(token, "as"))
             (void)sql_next_token(&text); /* an alias or a type */

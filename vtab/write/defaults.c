@@ -77,7 +77,7 @@ static int submit_rows(struct vtabi_table *table, struct base_err *err)
 
     d->spec.mutations = base_buf_view(&d->mutations);
     const int rc = node_upsert_rows(table->site->session, d->binding->table, &d->spec,
-                                    d->is_default.data, err);
+                                    d->is_default.data, d->flags, err);
     discard_rows(table);
     return rc;
 }
@@ -100,10 +100,10 @@ void vtabi_end_statement_rows(struct vtabi_table *table, bool is_undone)
 static int begin_group(struct vtabi_write *w)
 {
     struct vtabi_deferred_rows *d = &w->writer->deferred;
-    unsigned unused;
     discard_rows(w->table);
-    if (!sqlite3_get_autocommit(w->table->host->db))
-        BASE_TRY(vtabi_txn_prepare_conditional_insert(w->table, w->conflict, &unused, w->err));
+    d->flags = 0;
+    if (node_txn_get_protection(w->table->site->session, NULL) == NODE_PROTECT_VALUES)
+        BASE_TRY(vtabi_txn_prepare_conditional_insert(w->table, w->conflict, &d->flags, w->err));
 
     base_buf_reset(&d->is_default);
     for (uint32_t id = 0; id < w->binding->id_count; id++) {

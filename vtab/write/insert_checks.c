@@ -141,17 +141,26 @@ static int check_columns(struct vtabi_write *w, struct versions *rows, struct ba
 static int check_hidden_columns(const struct vtabi_write *w, struct base_slice returning)
 {
     const struct vtabi_table *table = w->table;
-    static const char *const names[] = {"ringlet_ttl", "ttl", "ringlet_writetime", "writetime"};
-    for (size_t i = 0; i < BASE_COUNT(names); i++) {
-        const enum vtabi_hidden_column kind = i < 2 ? VTABI_TTL : VTABI_WRITETIME;
-        if (table->hidden[kind][i % 2] >= 0 &&
-            sqlite3_value_type(w->argv[table->hidden[kind][i % 2]]) == SQLITE_NULL &&
-            (kind != VTABI_TTL || w->expires_s != MODEL_EXPIRY_NEVER) &&
-            vtabi_may_return_column(returning, base_slice_str(names[i]), false))
+    const int *ttl = table->hidden[VTABI_TTL], *writetime = table->hidden[VTABI_WRITETIME];
+    const struct {
+        const char *name;
+        int column;
+        bool is_null; /* the column will read as NULL */
+    } all[] = {{"ringlet_ttl", ttl[0], w->expires_s == MODEL_EXPIRY_NEVER},
+               {"ttl", ttl[1], w->expires_s == MODEL_EXPIRY_NEVER},
+               {"ringlet_writetime", writetime[0], false},
+               {"writetime", writetime[1], false},
+               {"ringlet_key", table->row_key_column, false},
+               {"ringlet_key_hex", table->hex_key_column, false},
+               {"ringlet_row_image", table->row_image_column, false}};
+
+    for (size_t i = 0; i < BASE_COUNT(all); i++)
+        if (all[i].column >= 0 &&
+            (sqlite3_value_type(w->argv[all[i].column]) == SQLITE_NULL) != all[i].is_null &&
+            vtabi_may_return_column(returning, base_slice_str(all[i].name), false))
             return base_err_set(w->err, BASE_E_INVALID,
                                 "%s.%s: RETURNING cannot show it; SELECT it after the INSERT",
-                                table->name, names[i]);
-    }
+                                table->name, all[i].name);
     return BASE_OK;
 }
 

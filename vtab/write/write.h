@@ -34,6 +34,7 @@ struct vtabi_deferred_rows {
     struct base_buf mutations, is_default; /* as node_upsert_rows() takes them */
     struct model_write spec;
     struct vtabi_binding *binding; /* a reference, or NULL */
+    unsigned flags;                /* a set of enum node_insert_flag */
     const void *first_value;       /* identifies the statement */
 };
 

@@ -52,8 +52,9 @@ static int set_expiry(struct vtabi_write *w)
     if (w->insert_flags & VTABI_INSERT_SELECTS_TTL) /* NULL is what a permanent row reads as */
         ttl = 0;
 
-    if (value && sqlite3_value_type(value) != SQLITE_NULL &&
-        (!get_integer(value, &ttl) || ttl < 0 || ttl > MODEL_TTL_MAX))
+    w->has_bad_value = value && sqlite3_value_type(value) != SQLITE_NULL &&
+                       (!get_integer(value, &ttl) || ttl < 0 || ttl > MODEL_TTL_MAX);
+    if (w->has_bad_value)
         return base_err_set(w->err, BASE_E_INVALID,
                             "%s.ttl: must be a whole number of seconds between 0 and %d",
                             w->table->name, MODEL_TTL_MAX);
@@ -95,7 +96,8 @@ static int set_writetime(struct vtabi_write *w)
     /* A BLOB has a time for each cell. update.c applies those once the row is built. */
     if (w->insert && sqlite3_value_type(value) == SQLITE_BLOB)
         return BASE_OK;
-    if (!get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN)
+    w->has_bad_value = !get_integer(value, &w->ts) || w->ts <= MODEL_TS_UNKNOWN;
+    if (w->has_bad_value)
         return base_err_set(w->err, BASE_E_INVALID, "%s.writetime: must be microseconds since 1970",
                             w->table->name);
     BASE_TRY(vtabi_check_time_unit(w->table, VTABI_WRITETIME, value, w->err));

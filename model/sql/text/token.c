@@ -13,6 +13,8 @@ static const uint8_t *skip_space_and_comments(const uint8_t *p, const uint8_t *e
     while (p < end) {
         if (base_is_blank(*p)) {
             p++;
+        } else if (*p == 0xef && end - p >= 3 && p[1] == 0xbb && p[2] == 0xbf) {
+            p += 3; /* SQLite takes a byte order mark for a space */
         } else if (end - p >= 2 && p[0] == '-' && p[1] == '-') {
             while (p < end && *p != '\n')
                 p++;

@@ -69,6 +69,10 @@ DELETE FROM source WHERE id = 2;
 UPDATE source SET name = NULL WHERE id = 3;
 SELECT * FROM c WHERE p = 2;
 INSERT OR ABORT INTO source VALUES (2, 'b', NULL);
+CREATE TRIGGER cleared AFTER UPDATE OF plan ON source BEGIN INSERT INTO u(id, city) VALUES (new.id + 2, new.plan); END;
+CREATE TRIGGER touched AFTER UPDATE OF id, name ON source BEGIN INSERT INTO u(id) VALUES (new.id + 2); END;
+UPDATE source SET plan = NULL WHERE id = 3;
+SELECT city FROM u WHERE id = 5;
 -- If two INSERTs fit a row and the result depends on which one it is, the statement fails.
 CREATE TABLE twice(id, city);
 CREATE TRIGGER both AFTER INSERT ON twice BEGIN
@@ -86,6 +90,8 @@ INSERT INTO r(id, n) VALUES (3, '5') RETURNING n;
 INSERT INTO r(id, u) VALUES (3, '0F8FAD5BD9CB469FA16570867728950E') RETURNING u;
 INSERT INTO r(id, tags) VALUES (3, '[]') RETURNING tags;
 INSERT INTO r(id) VALUES (3) RETURNING writetime;
+INSERT INTO r(id, ttl) VALUES (3, 0) RETURNING ttl;
+INSERT INTO r(id) VALUES (1) RETURNING id * 2, 'x';
 SELECT id, n FROM r WHERE id IN (1, 2, 3) ORDER BY id;
 -- A key loses no digit.
 CREATE VIRTUAL TABLE k USING ringlet(keyspace='lab', ms DATETIME, us DATETIME(6), f FLOAT4, t FROZEN<TUPLE<INT, TIMESTAMP>>,
@@ -97,3 +103,7 @@ INSERT INTO k VALUES ('2026-12-01', '2026-12-01', 0.100000001, '[1, null]');
 INSERT INTO k VALUES ('2026-12-01', '2026-12-01', 0, '[1, "2026-12-01 10:00:00.1234"]');
 UPDATE k SET ms = '2026-12-01 10:00:00.1239' WHERE ms = '2026-12-01 10:00:00.123';
 SELECT count(*) FROM k WHERE allow_filtering = 1;
+CREATE VIRTUAL TABLE d USING ringlet(keyspace='lab', x REAL PRIMARY KEY);
+INSERT INTO d VALUES (9007199254740992), (1e18), ('1.1e18'), ('0.1');
+INSERT INTO d VALUES (9007199254740993);
+INSERT INTO d VALUES ('9007199254740993');
