@@ -217,8 +217,8 @@ struct cql_port_ops {
     enum cql_progress (*refresh_permissions)(struct cql_ports *ports, struct cql_refresh *refresh);
     /* Fetches the next row. The first call opens the read. */
     enum cql_progress (*read_next)(struct cql_ports *ports, struct cql_read *read);
-    /* Lets other clients run. Returns PENDING if it will call `ready` of the open read, whose latest
-     * row or batch stays valid. May be NULL. */
+    /* Lets other clients run. Returns PENDING if it will call `ready` of the open read, whose
+     * latest row or batch stays valid. May be NULL. */
     enum cql_progress (*read_yield)(struct cql_ports *ports, struct cql_read *read);
     /* Closes the read. It may be called at any time, including while PENDING, after which `ready`
      * is not called. It has no effect on a read that was never opened. */

@@ -208,7 +208,8 @@ static int by_path(const void *a, const void *b)
     return c ? c : model_cell_compare(x, y);
 }
 
-/* Sets g->list to a new list with the column's live cells in the row `encoded`, which may be empty. */
+/* Sets g->list to a new list with the column's live cells in the row `encoded`, which may be
+ * empty. */
 static int load_list(struct cell_collector *g, struct base_slice encoded)
 {
     struct cqli_eval *eval = &g->update->eval;

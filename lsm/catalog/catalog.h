@@ -77,8 +77,8 @@ struct cat_log_retention {
 
 /* Appends entry `epoch` (1, 2, ...) to the metadata log; `change` is the encoded change that leads
  * to that epoch. The same transaction makes `after` the current schema, and stores the resulting
- * `ring` (encoded members and tokens). An empty `ring`, as on a standalone node, is not stored. Returns
- * STALE unless `epoch` is the last epoch + 1. */
+ * `ring` (encoded members and tokens). An empty `ring`, as on a standalone node, is not stored.
+ * Returns STALE unless `epoch` is the last epoch + 1. */
 BASE_MUST int cat_log_append(struct cat_catalog *cat, uint64_t epoch, struct base_slice change,
                              const struct model_schema *after, struct base_slice ring,
                              const struct cat_log_retention *keep, struct base_err *err);

@@ -487,8 +487,8 @@ static struct base_slice find_row(const struct model_condition_row *rows, size_t
     return found ? found->row : (struct base_slice){0};
 }
 
-/* Appends the existing rows to which the conditions refer, as the result of a failed LWT. The static
- * row is always included. */
+/* Appends the existing rows to which the conditions refer, as the result of a failed LWT. The
+ * static row is always included. */
 int model_conditions_put_rows(struct base_slice conditions, const struct model_condition_row *rows,
                               size_t row_count, struct base_buf *out)
 {

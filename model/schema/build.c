@@ -7,9 +7,9 @@
  *
  * 1. Names are valid, and every array is strictly sorted (key columns by position).
  * 2. Column ids are unique among a table's live and dropped columns, and below next_column_id.
- * 3. Each user type is one object per keyspace and layer, plus one frozen variant. Types form an acyclic
- *    graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and recursion stay
- *    bounded however they are nested. */
+ * 3. Each user type is one object per keyspace and layer, plus one frozen variant. Types form an
+ *    acyclic graph no deeper than MODEL_TYPE_DEPTH_MAX and are copied once each, so size and
+ *    recursion stay bounded however they are nested. */
 #include "base/container/compare.h"
 #include "model/schema/change.h"
 #include "model/schema/legacy.h"
@@ -687,7 +687,8 @@ static void put_by_id(struct build *b, const struct model_table *table)
     b->by_id[low] = table;
 }
 
-/* Returns true if b->old has this very table. Calls must be in the order of names, and share *at. */
+/* Returns true if b->old has this very table. Calls must be in the order of names, and share
+ * *at. */
 static bool is_shared_table(const struct build *b, const struct model_table *table, size_t *at)
 {
     for (; b->old && *at < b->old->table_count; ++*at) {

@@ -27,8 +27,8 @@ struct modeli_draft {
 };
 
 /* Validates what is new in the draft, and copies it into a snapshot with one reference. User types
- * are resolved by name within their keyspace. In the types of dropped columns they become tuples, so
- * that the user type can be dropped later. Returns INVALID, LIMIT or NOMEM on failure. */
+ * are resolved by name within their keyspace. In the types of dropped columns they become tuples,
+ * so that the user type can be dropped later. Returns INVALID, LIMIT or NOMEM on failure. */
 BASE_MUST int modeli_schema_build(const struct modeli_draft *draft, struct model_schema **out,
                                   struct base_err *err);
 

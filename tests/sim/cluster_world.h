@@ -364,7 +364,8 @@ extern const struct repl_transport_ops cluster_transport_ops;
 BASE_MUST int cluster_store_open(struct cluster_node *node, const struct model_schema *schema,
                                  struct base_err *err);
 struct base_log *cluster_node_log(struct cluster_node *node); /* NULL without a trace file */
-/* Sets the store's owned ranges and discards stale rows. `entry` and `before` are NULL at startup. */
+/* Sets the store's owned ranges and discards stale rows. `entry` and `before` are NULL at
+ * startup. */
 BASE_MUST int cluster_follow_ring(struct cluster_node *node, const struct model_schema *schema,
                                   const struct model_change *entry, struct ring_state *before,
                                   struct ring_state *after, struct base_err *err);

@@ -30,16 +30,20 @@ static enum vtabi_event read_event(struct base_slice *text)
 }
 
 /* Returns false if `clause`, which follows a trigger's UPDATE, lists only columns that are absent
- * from the text of the write. */
+ * from the write before its WHERE. */
 static bool may_assign(struct base_slice body, struct base_slice clause)
 {
     if (!sql_token_is(sql_next_token(&clause), "of"))
         return true;
     do {
         const struct base_slice name = sql_strip_quotes(sql_next_token(&clause));
-        for (struct base_slice text = body, token; (token = sql_next_token(&text)).len;)
+        int depth = 0;
+        for (struct base_slice text = body, token;
+             (token = sql_next_token(&text)).len && (depth || !sql_token_is(token, "where"));) {
+            depth += sql_token_is(token, "(") - sql_token_is(token, ")");
             if (base_slice_equal_nocase(sql_strip_quotes(token), name))
                 return true;
+        }
     } while (sql_token_is(sql_next_token(&clause), ","));
     return false;
 }

@@ -77,6 +77,15 @@ static bool is_same_value(const struct model_sql_value *a, const struct model_sq
            (a->kind == MODEL_SQL_NULL || base_slice_equal(a->bytes, b->bytes));
 }
 
+/* Removes the zeros at the end of a time's fraction, which many hosts always write in full. */
+static void trim_fraction(struct model_sql_value *time)
+{
+    struct base_slice *text = &time->bytes;
+    const uint8_t *point = time->kind == MODEL_SQL_TEXT ? memchr(text->data, '.', text->len) : NULL;
+    while (point && text->data + text->len > point && strchr("0.", text->data[text->len - 1]))
+        text->len--;
+}
+
 /* SQLite evaluates RETURNING on the values as supplied. Returns INVALID if the column will read as
  * something else. */
 static int check_returned_value(struct vtabi_write *w, struct versions *rows, int column)
@@ -92,6 +101,11 @@ static int check_returned_value(struct vtabi_write *w, struct versions *rows, in
                                          w->err));
     if (!is_kept && w->naming[index] != VTABI_NAMED && stored.kind == MODEL_SQL_NULL)
         BASE_TRY(find_kept_value(w, rows, c, &is_kept));
+    const enum model_type_kind kind = vtabi_get_sql_type(w->binding, c)->kind;
+    if (kind == MODEL_TYPE_TIMESTAMP || kind == MODEL_TYPE_TIME) {
+        trim_fraction(&supplied);
+        trim_fraction(&stored);
+    }
     if (!is_kept && is_same_value(&supplied, &stored))
         return BASE_OK;
 

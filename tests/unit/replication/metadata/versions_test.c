@@ -97,7 +97,7 @@ TEST(joining_waits_for_an_unsupported_member)
         log_start(i);
     cluster_run(&lw.w, 10 * CLUSTER_S);
     const char *text = repl_stage_text(lw.w.nodes[2].repl);
-    ck_assert_msg(strstr(text, "release 0.7.0") && strstr(text, lw.w.nodes[1].address), "%s", text);
+    ck_assert_msg(strstr(text, "this release") && strstr(text, lw.w.nodes[1].address), "%s", text);
     ck_assert_uint_eq(repl_ring(lw.w.nodes[0].repl)->member_count, 2);
     restart_as(1, first);
     ck_assert_int_eq(repl_stage(lw.w.nodes[2].repl), REPL_MEMBER);
