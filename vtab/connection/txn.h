@@ -23,10 +23,6 @@ static inline bool vtabi_table_is_blind(const struct vtabi_table *table)
 }
 /* Counts a read of one of the table's counters, if a write to a cluster may depend on it. */
 void vtabi_txn_note_counter_read(struct vtabi_table *table);
-/* Completes what the table keeps for the rows of one statement, which may have ended. SQLite would
- * answer an error of xRelease by rolling back silently, so an error aborts the session's
- * transaction instead, and the next write or COMMIT reports it. */
-void vtabi_txn_end_statement_rows(struct vtabi_table *table);
 /* Takes the exclusive locks that SQLite needs to commit its files, so that no reader can make it
  * fail later. Returns BUSY after the busy timeout. */
 BASE_MUST int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err);
