@@ -111,7 +111,8 @@ static int convert(const struct model_type *type, const struct model_sql_value *
 }
 
 /* Converts a BLOB of little-endian floats. One of doubles is refused, because it could as well be
- * a vector with twice the dimensions. */
+ * a vector with twice the dimensions. So is one of 32-bit integers, which read as NaN if they are
+ * negative, and as subnormal numbers if they are below eight million. */
 static int vector_from_blob(const struct model_type *type, struct base_slice blob,
                             struct base_buf *out, struct base_err *err)
 {
@@ -125,13 +126,19 @@ static int vector_from_blob(const struct model_type *type, struct base_slice blo
 
     BASE_TRY(base_err_explain(err, base_buf_reserve(out, len), "vector"));
     uint8_t *serialized = out->data + out->len;
+    uint32_t all_bits = 0;
 
     for (size_t at = 0; at < len; at += sizeof(float)) {
         const uint32_t bits = base_get_le32(blob.data + at);
+        all_bits |= bits;
         if ((bits & exponent) == exponent)
             return base_err_set(err, BASE_E_INVALID, "a vector must not contain NaN or infinity");
         base_put_be32(serialized + at, bits);
     }
+    if (all_bits && all_bits < UINT32_C(1) << 23)
+        return base_err_set(err, BASE_E_INVALID,
+                            "the BLOB holds integers, not floats; convert it with "
+                            "astype('float32'), or write JSON");
     out->len += len;
     return BASE_OK;
 }

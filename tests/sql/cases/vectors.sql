@@ -81,6 +81,7 @@ UPDATE d SET tag = distance WHERE id = 1;
 INSERT INTO d(id, v) VALUES (6, '[1, 1]'), (7, '[0, 0]');
 INSERT INTO d(id, v) VALUES (6, '[1, 9e999]');
 INSERT INTO d(id, w) VALUES (6, x'0000803f0000c07f');
+INSERT INTO d(id, w) VALUES (6, x'0000000002000000');
 INSERT INTO d(id, w_blob) VALUES (6, x'0000803f0000803f');
 SELECT ringlet_distance_l2('[0, 0]', '[3, 4]'), ringlet_distance_dot('[1, 2]', '[3, 4]'), ringlet_distance_cosine(NULL, '[1]');
 SELECT ringlet_distance_cosine('[0, 0]', '[3, 4]');
