@@ -158,7 +158,7 @@ int nodei_check_and_write(struct node_session *session, const struct node_write_
         is_buffer ? session->txn.counts : model_table_has_counters(write->table);
     if (validates)
         BASE_TRY(nodei_validate_reads(session, write->spec, !has_counters, err));
-    if (has_counters || write->spec->condition.len)
+    if (write->spec->condition.len || (has_counters && !is_buffer))
         return nodei_commit_unchecked(session, write, err);
     return nodei_commit_checked(session, write, err);
 }

@@ -98,7 +98,7 @@ int nodei_report_too_many_partitions(const struct node_session *session, bool is
 {
     return base_err_set(
         err, BASE_E_LIMIT,
-        "a transaction that %s is limited to %d partitions, including those that it reads by key: "
+        "a transaction that %s is limited to %d partitions: "
         "commit more often, or SELECT "
         "ringlet_batch('unlogged'), which commits checked chunks without atomicity until you "
         "select 'logged'%s",
@@ -594,6 +594,12 @@ static int commit_load(struct commit *c, struct base_err *err)
 static int commit_partitions(struct commit *c, struct base_err *err)
 {
     struct node_session *session = c->session;
+    if (!c->write->table && session->txn.counts) { /* a round may apply its mutations twice */
+        if (has_other_reads(c))
+            BASE_TRY(add_read_partitions(c, err));
+        return commit_load(c, err);
+    }
+
     const bool is_load = !(session->txn.was_raised && !session->txn.count) && /* invariant 4 */
                          !has_observations(c) && !nodei_has_validated_partitions(session);
     if (is_load && !has_other_reads(c))
@@ -604,10 +610,21 @@ static int commit_partitions(struct commit *c, struct base_err *err)
                               (!node_session_is_batch_unlogged(session) || c->write->spec->logged);
     if (is_load && (is_too_large || !has_observations(c)))
         return commit_load(c, err);
-    if (is_too_large)
+    if (is_too_large && c->count > MODEL_TRANSACTION_PARTITIONS_MAX)
         return nodei_report_too_many_partitions(session, false, err);
+    if (is_too_large)
+        BASE_TRY(check_beforehand(c, err));
 
-    const int rc = commit_in_chunks(c, err);
+    int rc = commit_in_chunks(c, err);
+    if (!is_load && rc == BASE_E_LIMIT && c->read_count &&
+        !node_session_is_batch_unlogged(session)) {
+        base_err_clear(err);
+        c->count = c->read_count = 0; /* the attempt has removed their ranges */
+        BASE_TRY(list_partitions(c, err));
+        BASE_TRY(add_dependencies(c, err));
+        BASE_TRY(check_beforehand(c, err));
+        rc = commit_in_chunks(c, err);
+    }
     if (is_load && rc == BASE_E_LIMIT) {
         base_err_clear(err);
         c->read_count = 0; /* the attempt has removed their ranges */

@@ -78,7 +78,8 @@ struct operand {
     struct base_slice row;    /* the text after the opening parenthesis of a row value */
 
     struct vtabi_partner partner; /* is set if its value comes from a column of another table */
-    bool is_selected; /* it is the result of a subquery or a call, without a collation */
+    bool may_be_prefix; /* the operator gives a prefix of a time the result of the whole */
+    bool is_selected;   /* it is the result of a subquery or a call, without a collation */
 };
 
 static struct operand read_operand(struct reader *r, struct scope scope);
@@ -469,6 +470,7 @@ static void check_partner(struct reader *r, struct operand left, struct operand 
     if (is_offered && (r->plan->binary_arguments || partner.collation == VTABI_PARTNER_TYPED))
         return;
 
+    partner.may_be_prefix = other.may_be_prefix;
     r->needs_rows = true;
     if (r->has_valid_partners)
         return;
@@ -621,6 +623,40 @@ static struct operand read_operand(struct reader *r, struct scope scope)
     return out;
 }
 
+/* Checks a partner on the left of IN against the query that follows, or against the table, view or
+ * common table expression that it names. */
+static void check_membership(struct reader *r, struct scope scope, struct operand left)
+{
+    struct operand result = {0};
+    struct base_slice text = r->rest, last = {0}, token;
+    struct vtabi_partner named = {.table = sql_strip_quotes(r->token),
+                                  .column = BASE_SLICE_LIT("")};
+    const bool is_query = sql_token_is(r->token, "(");
+    if (!left.partner.is_ordinary)
+        return;
+
+    if (is_query && sql_token_is(peek(text), "select") &&
+        find_item(r, &scope, text, NO_NAME, 1, &result)) {
+        result.is_untyped = true;
+        check_partner(r, left, result, true);
+        return;
+    }
+
+    /* The result is not spelled out, so it may be any column that the plan uses. */
+    while (is_query && (token = sql_next_token(&text)).len && !sql_token_is(token, "from"))
+        last = token;
+    const bool may_be_own =
+        is_query ? sql_token_is(last, "*")
+                 : sql_may_be_name(r->token, base_slice_str(r->table->name)) ||
+                       vtabi_find_partner(r->table->host, &named) == VTABI_PRESENCE_UNKNOWN;
+    for (int i = 0; may_be_own && i < r->table->column_count; i++) {
+        result = get_column(r, i);
+        result.is_untyped = true;
+        if (vtabi_is_column_used(r->plan->columns_used, r->table->first_user_column + i))
+            check_partner(r, left, result, true);
+    }
+}
+
 /* Reads and checks the rest of a comparison, if `left` begins one. */
 static void read_comparison(struct reader *r, struct scope scope, struct operand left)
 {
@@ -633,13 +669,19 @@ static void read_comparison(struct reader *r, struct scope scope, struct operand
     const bool is_list =
         sql_token_is(op, "in") && !is_among(peek(r->rest), " select with ") && accept_any(r, " ( ");
     const bool is_range = is_among(op, " < > between ") && !accept_any(r, " > ");
+    /* A prefix sorts just before the whole text, so lo <= t and t < hi are right with one. */
+    const bool is_order = is_range && !sql_token_is(op, "between");
+    left.may_be_prefix = is_order && sql_token_is(op, "<") == sql_token_is(r->token, "=");
     while (accept_any(r, " = not distinct from values "))
         ;
+    if (sql_token_is(op, "in") && !is_list)
+        check_membership(r, scope, left);
 
     do {
         /* The items of a list have neither an affinity nor a collation. */
         struct operand right = read_operand(r, scope);
         right.is_untyped |= is_list && right.column && !left.column;
+        right.may_be_prefix = is_order && !left.may_be_prefix;
         check(r, scope, left, right, is_range);
     } while (is_list && accept_any(r, " , "));
 

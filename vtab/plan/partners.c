@@ -63,6 +63,11 @@ static bool is_other_form(const struct vtabi_partner *partner, const struct mode
     if (format == SQL_FORMAT_DATETIME && type == model_type_scalar(MODEL_TYPE_TIMESTAMP))
         shown->bytes.len = vtabi_rewrite_as_datetime(scratch->data, shown->bytes.len);
 
+    if (partner->may_be_prefix && given->kind == MODEL_SQL_TEXT &&
+        (type->kind == MODEL_TYPE_TIMESTAMP || type->kind == MODEL_TYPE_TIME) &&
+        given->bytes.len < shown->bytes.len &&
+        !memcmp(given->bytes.data, shown->bytes.data, given->bytes.len))
+        return false;
     return given->kind == MODEL_SQL_BLOB ||
            !(partner->collation == VTABI_PARTNER_NOCASE
                  ? base_slice_equal_nocase(given->bytes, shown->bytes)

@@ -11,7 +11,8 @@ struct vtabi_partner {
     struct base_slice schema, table, column;
     /* How it compares two texts. A column that cannot be examined counts as typed. */
     enum { VTABI_PARTNER_TYPED, VTABI_PARTNER_BINARY, VTABI_PARTNER_NOCASE } collation;
-    bool is_ordinary; /* its table is not a partitioned one */
+    bool is_ordinary;   /* its table is not a partitioned one */
+    bool may_be_prefix; /* the comparison is also right for the beginning of a time */
 };
 
 enum vtabi_presence { VTABI_PRESENCE_UNKNOWN, VTABI_ABSENT, VTABI_PRESENT };

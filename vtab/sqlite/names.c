@@ -9,9 +9,37 @@ bool vtabi_may_have_several_sources(struct base_slice text)
     (void)sql_next_token(&text);
     for (struct base_slice token; (token = sql_next_token(&text)).len;) {
         if (sql_token_is(token, "select") || sql_token_is(token, "join") ||
-            (in_from && sql_token_is(token, ",")))
+            (in_from && sql_token_is(token, ",")) ||
+            (sql_token_is(token, "in") &&
+             sql_is_name(sql_next_token(&(struct base_slice){text.data, text.len}))))
             return true;
         in_from = sql_token_is(token, "from") || (in_from && !sql_token_is(token, "where"));
+    }
+    return false;
+}
+
+bool vtabi_may_transform(struct base_slice text, struct base_slice column)
+{
+    uint64_t in_call =
+        0; /* a bit for each open parenthesis or CASE, the lowest for the innermost */
+    (void)sql_skip_past(&text, "set");
+    for (struct base_slice token, last = {0}; (token = sql_next_token(&text)).len; last = token) {
+        struct base_slice rest = text;
+        const struct base_slice next = sql_next_token(&rest);
+        if (sql_token_is(token, "(") && sql_is_one_of(next, "select with"))
+            (void)sql_skip_parenthesized(&text);
+        else if (sql_is_one_of(token, "( case"))
+            in_call =
+                in_call << 1 | (!sql_token_is(token, "(") ||
+                                (sql_is_name(last) && !sql_is_one_of(last, "coalesce ifnull set")));
+        else if (sql_is_one_of(token, ") end"))
+            in_call >>= 1;
+        else if (sql_token_is(token, "where") || (sql_token_is(token, "from") && !in_call))
+            break;
+        else if (token.data[0] != '\'' && sql_may_be_name(token, column) &&
+                 !sql_token_is(last, ".") &&
+                 (in_call || sql_is_one_of(last, "< >") || sql_is_one_of(next, "< >")))
+            return true;
     }
     return false;
 }

@@ -7,6 +7,9 @@
 
 /* Returns true if the text may read several tables, because it has a join or a second query. */
 bool vtabi_may_have_several_sources(struct base_slice text);
+/* Returns true if the assignments of an UPDATE compare the column, or use it in a CASE or in a
+ * function other than coalesce(). Subqueries and qualified names are not examined. */
+bool vtabi_may_transform(struct base_slice text, struct base_slice column);
 /* Returns true if the text has DELETE, EXCEPT, NOT IN or NOT EXISTS. */
 bool vtabi_may_discard_unmatched(struct base_slice text);
 /* Returns true if the text has a subscript of the column, such as m['a'] or l[0]. SQLite takes that

@@ -28,6 +28,7 @@
 #include "model/type/key.h"
 #include "node/buffer/deletion_runs.h"
 #include "vtab/connection/txn.h"
+#include "vtab/sqlite/names.h"
 
 #define STATEMENT_SAVEPOINT (INT_MAX - 1) /* above all of SQLite's levels */
 
@@ -735,10 +736,27 @@ static void undo_update_from(const struct vtabi_write *w)
 
 /* xUpdate. */
 
-/* Returns INVALID if a write of counters may depend on their values, which no commit can check. */
-static int check_no_counter_read(const struct vtabi_write *w)
+/* Returns true if an UPDATE in a cluster computes a counter as max(n - 1, 0) does, which reads it
+ * no more often than an increment. */
+static bool has_guarded_assignment(struct vtabi_write *w)
 {
-    if (BASE_LIKELY(w->table->counter_reads <= 0) || vtabi_table_is_blind(w->table))
+    if (w->insert || !model_table_has_counters(w->schema) ||
+        node_txn_get_protection(w->table->site->session, NULL) == NODE_PROTECT_SNAPSHOT ||
+        !vtabi_write_get_statement(w)->is_direct)
+        return false;
+
+    const struct base_slice text = vtabi_find_caller(w->table->host->db, w->table->name);
+    for (int i = 0; i < w->binding->cell_count; i++)
+        if (vtabi_may_transform(text, vtabi_column_name(w->table, w->binding->cells[i])))
+            return true;
+    return false;
+}
+
+/* Returns INVALID if a write of counters may depend on their values, which no commit can check. */
+static int check_no_counter_read(struct vtabi_write *w)
+{
+    if (BASE_LIKELY(w->table->counter_reads <= 0 && !has_guarded_assignment(w)) ||
+        vtabi_table_is_blind(w->table))
         return BASE_OK;
     return base_err_set(w->err, BASE_E_INVALID,
                         "%s: in a cluster, a write to counters cannot depend on their values, "

@@ -32,13 +32,14 @@ static inline int explain(const struct capi_builder *b, int rc, struct base_err 
     if (BASE_LIKELY(rc == BASE_OK))
         return rc;
     if (rc == BASE_E_CONDITION)
-        return base_err_set(err, BASE_E_INVALID,
-                            "column %.*s: a value does not fit its Arrow type, %s; correct the "
-                            "value, or read the table with cql_types=True",
-                            BASE_SLICE_ARG(b->name),
-                            b->arrow_type->is_declared
-                                ? "the declared DECIMAL(p,s) or TIME(6)"
-                                : "which is that of a frame or a decimal of 38 digits");
+        return base_err_set(
+            err, BASE_E_INVALID,
+            "column %.*s: a value does not fit its Arrow type, %s; correct the "
+            "value, or read the table with cql_types=True",
+            BASE_SLICE_ARG(b->name),
+            b->arrow_type->is_declared
+                ? "the declared DECIMAL(p,s) or TIME(6)"
+                : "which is that of a frame or a decimal of 38 digits and 18 places");
     return base_err_set(err, rc, "column %.*s: %s", BASE_SLICE_ARG(b->name),
                         rc == BASE_E_INVALID ? "Arrow cannot represent CQL's empty value; replace "
                                                "it, filter it out or select other columns"
