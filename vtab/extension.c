@@ -175,7 +175,9 @@ void vtab_imply_keyspace(sqlite3 *db, const char *keyspace)
 
 void vtab_permit_transient_tables(sqlite3 *db)
 {
-    vtabi_host_find(db)->permits_transient_tables = true;
+    struct vtabi_host *host = vtabi_host_find(db);
+    if (host)
+        host->permits_transient_tables = true;
 }
 
 struct vtab_row_counts *vtab_get_row_counts(sqlite3 *db)

@@ -342,6 +342,8 @@ static int open_replicated(struct cli_sql *sql, const struct cli_options *option
     sql->is_replicated = sql->is_cluster = true;
     interrupted_db = sql->db;
     sqlite3_close(empty);
+    if (rc == BASE_OK)
+        vtab_permit_transient_tables(sql->db);
     return rc;
 }
 
