@@ -66,7 +66,8 @@ def evaluate_cluster_conflict(transaction, others):
     statements = [step.statement for step in transaction.steps]
     written = list_partitions(transaction, reads=False)
     transactional = [partition for partition in list_partitions(transaction) if partition[0].is_transactional]
-    by_key = [partition for statement in statements for partition in statement.reads if written and partition[1] is not None]
+    by_key = [partition for statement in statements for partition in statement.reads  # A join looks up keys that it finds.
+              if written and (partition[1] is not None or " JOIN " in statement.sql)]
 
     # A blind write does not wait for the statement, whose check may notice it.
     has_blind_rival = any(each.is_blind and intersect(each.written, written) for each in map(ClusterTransaction, others))

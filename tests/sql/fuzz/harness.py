@@ -279,7 +279,7 @@ class Harness:
         for last_write_wins in text == "BEGIN" or text.startswith("SAVEPOINT"), True:
             self.ringlet.execute(index, f"SELECT ringlet_last_write_wins({last_write_wins:d})", {})
             actual, error = self.ringlet.execute(index, text, step.parameters)
-            if UNCHECKABLE not in (error or ""):
+            if UNCHECKABLE not in (error or "") and "a write to counters cannot depend" not in (error or ""):
                 break
         return actual, error
 

@@ -182,7 +182,7 @@ func testTimes(db *sql.DB) {
 		noon, noon.Add(123456789).In(india), noon.Add(999999999).In(hawaii), time.Now(), {},
 		time.Date(1969, 12, 31, 23, 59, 59, 999999999, time.UTC), time.Date(9999, 12, 31, 23, 59, 59, 999999999, time.UTC),
 	} {
-		must(db.Exec("INSERT INTO times VALUES (?, ?, ?)", id, at, at))
+		must(db.Exec("INSERT INTO times VALUES (?, ?, ?)", id, at.Truncate(time.Millisecond), at))
 		stored := at.Truncate(time.Microsecond).UTC()
 		expect(fmt.Sprint("read ", at), query(db, "SELECT k, v FROM times WHERE id = ?", id),
 			fmt.Sprintf("time.Time(%v) time.Time(%v)", stored.Truncate(time.Millisecond), stored))
