@@ -206,7 +206,7 @@ func testDates(db *sql.DB) {
 	const insert = "INSERT INTO days VALUES (?, ?)"
 	midnight := time.Date(2026, 12, 1, 0, 0, 0, 0, india)
 	expect("midnight as a DATE", execute(db, insert, midnight, noon.In(india)), 1)
-	expect("noon as a DATE", strings.Contains(execute(db, insert, noon, nil), "expected a date"), true)
+	expect("noon as a DATE", execute(db, insert, noon, nil), "constraint 3091") // SQLITE_CONSTRAINT_DATATYPE
 	for _, condition := range []string{"day = ?1 AND day < ?2", "day BETWEEN ?1 AND ?2 AND allow_filtering = 1"} {
 		expect(condition, query(db, "SELECT * FROM days WHERE "+condition, midnight, noon),
 			"string(2026-12-01) string(2026-12-01 12:00:00)")
