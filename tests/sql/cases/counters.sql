@@ -77,7 +77,7 @@ COMMIT;
 SELECT DISTINCT s FROM n WHERE k = 1;
 UPDATE n SET s = s + x FROM (SELECT 5 AS x) WHERE k IN (1, 2);
 SELECT k, s FROM n WHERE k IN (1, 2) GROUP BY k;
-UPDATE n SET s = iif(c = 3, s, x) FROM (SELECT 5 AS x) WHERE k = 1;
+UPDATE n SET s = x + (c = 3) * (s - x) FROM (SELECT 5 AS x) WHERE k = 1;
 SELECT DISTINCT s FROM n WHERE k = 1;
 -- Assigning 0 to a NULL counter stores 0.
 CREATE VIRTUAL TABLE pair USING ringlet(keyspace='lab', id INT PRIMARY KEY, a COUNTER, b COUNTER);
