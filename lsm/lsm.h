@@ -153,6 +153,9 @@ uint64_t lsm_table_get_removal_epoch(struct lsm_table *table);
 int64_t lsm_table_get_timestamp_bound(struct lsm_table *table);
 /* Returns the open table with this id, or NULL. Does not add a reference. [loop] */
 struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id);
+/* Like lsm_table_find(), which no longer finds the table afterwards. A caller that is about to drop
+ * it then has to wait only for the threads that have already found it. It may be called again. */
+struct lsm_table *lsm_table_hide(struct lsm_store *store, struct base_uuid id);
 /* Add and remove a reference, which keeps the handle and the table's files valid after a drop.
  * Maintenance of a dropped table ends at once. Release all references before lsm_close. */
 void lsm_table_retain(struct lsm_table *table);

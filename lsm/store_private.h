@@ -371,6 +371,7 @@ struct lsm_table {
     bool fences_unsaved;        /* `salvaged` or `pending` has a change that the manifest lacks */
     bool is_fenced;             /* `salvaged` or `pending` is not empty */
     bool dropped;
+    atomic_bool is_hidden;    /* by lsm_table_hide() */
     bool truncating;          /* a truncation is being committed, so the memtable is not switched */
     atomic_bool is_suspended; /* lsm_table_set_suspended */
     atomic_int write_error;   /* lsm_table_set_write_error; changes under switch_lock exclusive */

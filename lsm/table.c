@@ -252,11 +252,28 @@ struct lsm_table *lsmi_table_lookup(struct lsm_store *store, struct base_uuid id
     return NULL;
 }
 
-struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id)
+static struct lsm_table *find_open(struct lsm_store *store, struct base_uuid id)
 {
     pthread_rwlock_rdlock(&store->switch_lock);
     struct lsm_table *table = lsmi_table_lookup(store, id);
     pthread_rwlock_unlock(&store->switch_lock);
+    return table;
+}
+
+struct lsm_table *lsm_table_find(struct lsm_store *store, struct base_uuid id)
+{
+    pthread_rwlock_rdlock(&store->switch_lock);
+    struct lsm_table *table = lsmi_table_lookup(store, id);
+    const bool is_hidden = table && table->is_hidden; /* without the lock, it may be freed */
+    pthread_rwlock_unlock(&store->switch_lock);
+    return is_hidden ? NULL : table;
+}
+
+struct lsm_table *lsm_table_hide(struct lsm_store *store, struct base_uuid id)
+{
+    struct lsm_table *table = find_open(store, id);
+    if (table)
+        table->is_hidden = true;
     return table;
 }
 
@@ -508,7 +525,7 @@ int lsm_table_open(struct lsm_store *store, const struct lsm_table_desc *desc,
                    struct lsm_table **out, struct base_err *err)
 {
     *out = NULL;
-    if (lsm_table_find(store, desc->id))
+    if (find_open(store, desc->id))
         return base_err_set(err, BASE_E_EXISTS, "open table %s: the table is already open",
                             desc->name);
 

@@ -61,6 +61,7 @@ static void build_read_command(struct cqli_select_run *run, size_t step, struct 
     const struct cqli_select *select = run->select;
     bool resumed = run->resumes && step == 0;
     *cmd = (struct model_read){.table_id = select->table->id,
+                               .epoch = select->epoch,
                                .slices = resumed ? run->rest : run->target.slices,
                                .token_after = INT64_MIN,
                                .token_upto = INT64_MAX,

@@ -260,7 +260,7 @@ static int open_table(struct node *node, const struct model_table *table, struct
 static void drop_table(struct node *node, struct base_uuid id)
 {
     struct base_err err = {0};
-    struct lsm_table *stored = lsm_table_find(node->store, id);
+    struct lsm_table *stored = lsm_table_hide(node->store, id);
     if (stored && lsm_table_drop(node->store, stored, &err) != BASE_OK)
         base_logf(node->log, BASE_LOG_WARN,
                   "cannot delete the files of a dropped table until the next start: %s", err.text);
@@ -632,6 +632,18 @@ static void drop_from_store(struct node *node, const struct model_schema *before
             drop_table(node, table->id);
 }
 
+/* Publishes `after`. A session that enters the store from then on cannot find a dropped table, even
+ * for a request that was planned earlier, so nodei_wait_for_sessions() need not wait for it. */
+static void publish(struct node *node, const struct model_schema *before,
+                    struct model_schema *after)
+{
+    struct model_schema_position at = {0};
+    for (const struct model_table *table; (table = model_schema_next_unshared(before, after, &at));)
+        if (!model_schema_table_by_id(after, table->id))
+            (void)lsm_table_hide(node->store, table->id);
+    node_schema_publish(node, model_schema_acquire(after));
+}
+
 /* Opens the tables that are new in `after`. After a failure the caller drops them again. */
 static int open_new_tables(struct node *node, const struct model_schema *before,
                            const struct model_schema *after, struct base_err *err)
@@ -721,7 +733,7 @@ static int record_and_apply(struct node *node, const struct model_change *change
 
     if (change->kind == MODEL_CHANGE_TABLE_TRUNCATE) /* writers of the new epoch do not retry */
         nodei_auto_snapshot_end(node, before, after);
-    node_schema_publish(node, model_schema_acquire(after));
+    publish(node, before, after);
 
     /* Wait for the sessions that still use the old schema. They may be accessing a dropped table,
      * or writing to a base table without updating its new view, which must not be built before
@@ -813,7 +825,7 @@ static int install_metadata_snapshot(struct node *node, struct model_schema *aft
 
     if (rc == BASE_OK) {
         nodei_progress_advance(node, after->epoch, 0);
-        node_schema_publish(node, model_schema_acquire(after));
+        publish(node, before, after);
         nodei_wait_for_sessions(node, after->epoch);
         drop_from_store(node, before, after);
     }

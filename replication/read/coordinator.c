@@ -437,6 +437,15 @@ static void wait_for_healing(struct read_state *s)
         page_end(s, BASE_E_BUSY);
 }
 
+/* Returns whether the table is missing from a schema that is no older than the read's. No later
+ * epoch can then help the read. */
+static bool was_dropped(const struct read_state *s)
+{
+    const uint64_t epoch = s->read->cmd->epoch;
+    return epoch && epoch <= repl_epoch(s->repl) &&
+           !model_schema_table_by_id(s->repl->schema, s->read->table->id);
+}
+
 /* Retries a failed round or ends the page (invariant 2). STALE means that another node has newer
  * metadata than the round was planned with. */
 static void on_round_failed(struct read_state *s, int rc)
@@ -459,7 +468,7 @@ static void on_round_failed(struct read_state *s, int rc)
         return;
     }
 
-    if (rc == BASE_E_STALE && repli_now(repl) >= s->deadline_ns) {
+    if (rc == BASE_E_STALE && (repli_now(repl) >= s->deadline_ns || was_dropped(s))) {
         end_stale_page(s);
         return;
     }
