@@ -117,6 +117,8 @@ libvtab_la_SOURCES = \
 	vtab/sqlite/header.h \
 	vtab/sqlite/inserts.c \
 	vtab/sqlite/inserts.h \
+	vtab/sqlite/methods.c \
+	vtab/sqlite/methods.h \
 	vtab/sqlite/names.c \
 	vtab/sqlite/names.h \
 	vtab/sqlite/peek.c \

@@ -18,10 +18,11 @@
  * eponymous table of that name belongs to the main database, so a write of it would take a turn. */
 #define ENLIST_SCHEMA "ringlet_enlist"
 
+static const char mirror_kind[] = "mirror", enlist_kind[] = ENLIST_SCHEMA;
+
 struct vtabi_partitioned {
-    sqlite3_io_methods methods;        /* of the mirror's file; must be first */
-    sqlite3_io_methods enlist_methods; /* of the file of ENLIST_SCHEMA */
-    const sqlite3_io_methods *original;
+    struct vtabi_layer layer;        /* on the mirror's file; must be first */
+    struct vtabi_layer enlist_layer; /* on the file of ENLIST_SCHEMA */
     struct vtabi_host *host;
 
     /* The keyspace's tables have this hash at this epoch. It is 0 if there are none. */
@@ -42,13 +43,6 @@ struct vtabi_partitioned {
     uint32_t verified_cookie;
     bool lacks_notice; /* at that hash and cookie, the main database needs VTABI_NOTICE */
 };
-
-static sqlite3_file *find_file(sqlite3 *db, const char *schema)
-{
-    sqlite3_file *file = NULL;
-    (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
-    return file;
-}
 
 /* Returns a field of the header of a locked database, or 0 if it cannot be read. */
 static uint32_t read_field(sqlite3_file *file, int offset)
@@ -78,7 +72,7 @@ static void follow_keyspace(struct vtabi_partitioned *p, bool needs_latest)
 /* Copies the file of `source` over `file`, with counters that make SQLite reload it. */
 static int copy_image(sqlite3 *source, sqlite3_file *file)
 {
-    sqlite3_file *from = find_file(source, "main");
+    sqlite3_file *from = vtabi_get_file(source, "main");
     sqlite3_int64 size;
     BASE_TRY(from->pMethods->xFileSize(from, &size));
     uint8_t *image = sqlite3_malloc64((sqlite3_uint64)size);
@@ -126,23 +120,23 @@ static int rebuild(const struct vtabi_partitioned *p, sqlite3_file *file, enum c
 /* Implements xLock for ENLIST_SCHEMA. */
 static int lock_enlist_schema(sqlite3_file *file, int level)
 {
-    struct vtabi_partitioned *p = BASE_CONTAINER((sqlite3_io_methods *)file->pMethods,
-                                                 struct vtabi_partitioned, enlist_methods);
+    struct vtabi_partitioned *p =
+        BASE_CONTAINER(vtabi_layer_find(file, enlist_kind), struct vtabi_partitioned, enlist_layer);
     const bool is_enlisting = p->host->enlisting_site != NULL;
     if (level == SQLITE_LOCK_SHARED && is_enlisting != p->has_enlist_table) {
         BASE_TRY(rebuild(p, file, is_enlisting ? ENLIST_TABLE : NO_TABLES));
         p->has_enlist_table = is_enlisting;
     }
-    return p->original->xLock(file, level);
+    return p->enlist_layer.inner->xLock(file, level);
 }
 
 /* Implements xLock for the mirror. When a transaction begins, it replaces a file that is out of
  * date or that the connection has changed. */
 static int lock_mirror(sqlite3_file *file, int level)
 {
-    struct vtabi_partitioned *p = (struct vtabi_partitioned *)file->pMethods;
+    struct vtabi_partitioned *p = (struct vtabi_partitioned *)vtabi_layer_find(file, mirror_kind);
     if (level != SQLITE_LOCK_SHARED)
-        return p->original->xLock(file, level);
+        return p->layer.inner->xLock(file, level);
 
     follow_keyspace(p, false);
     if (p->hash != p->built_hash || read_field(file, VTAB_HEADER_COOKIE_AT) != p->built_cookie) {
@@ -152,15 +146,16 @@ static int lock_mirror(sqlite3_file *file, int level)
         p->built_hash = p->hash;
         p->built_cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
     }
-    return p->original->xLock(file, level);
+    return p->layer.inner->xLock(file, level);
 }
 
 /* Implements xFileControl. It refuses to commit objects that the next image would lack. */
 static int control_mirror(sqlite3_file *file, int op, void *arg)
 {
-    const struct vtabi_partitioned *p = (const struct vtabi_partitioned *)file->pMethods;
+    const struct vtabi_partitioned *p =
+        (const struct vtabi_partitioned *)vtabi_layer_find(file, mirror_kind);
     if (op != SQLITE_FCNTL_SYNC || read_field(file, VTAB_HEADER_COOKIE_AT) == p->built_cookie)
-        return p->original->xFileControl(file, op, arg);
+        return p->layer.inner->xFileControl(file, op, arg);
 
     BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     const int rc = vtabi_peek_names(
@@ -279,7 +274,7 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
 {
     /* In shared-cache mode, the file may be another connection's main database. */
     const struct vtabi_host *host = vtabi_host_find(db);
-    if (!host || !host->partitioned || find_file(db, "main") != file)
+    if (!host || !host->partitioned || vtabi_get_file(db, "main") != file)
         return BASE_OK;
 
     struct vtabi_partitioned *p = host->partitioned;
@@ -319,7 +314,7 @@ static int check_names(sqlite3 *db, sqlite3_file *file, bool is_commit, struct b
 static bool has_new_names(sqlite3 *db, sqlite3_file *file)
 {
     const struct vtabi_host *host = vtabi_host_find(db);
-    if (!host || !host->partitioned || find_file(db, "main") != file)
+    if (!host || !host->partitioned || vtabi_get_file(db, "main") != file)
         return false;
 
     follow_keyspace(host->partitioned, true);
@@ -358,7 +353,7 @@ static int check_unused_in_main(sqlite3 *db, const char *name, struct base_err *
      * have changed a stale one, and the query has locked the file, so that is up to date. */
     BASE_AUTO_BUF(names, VTABI_BUF_MAX);
     char *condition = sqlite3_mprintf(IS_TABLE " AND name = %Q COLLATE NOCASE", name);
-    rc = vtabi_peek_names(find_file(db, "main"), condition, &names, err);
+    rc = vtabi_peek_names(vtabi_get_file(db, "main"), condition, &names, err);
     if (rc == BASE_OK && names.len)
         rc = base_err_set(err, BASE_E_EXISTS, "table main.%s already exists", name);
     sqlite3_free(condition);
@@ -407,15 +402,11 @@ int vtabi_partitioned_attach(struct vtabi_host *host, struct base_err *err)
         return vtabi_exec(db, err, "");
     if (code != SQLITE_OK)
         return base_err_set(err, BASE_E_IO, "%s", vtabi_describe_error(db));
-    if (!file)
+    if (!file || !vtabi_layer_add(&p->layer, file, mirror_kind))
         return base_err_set(err, BASE_E_INVALID, "this SQLite cannot deserialize a database");
 
-    p->original = file->pMethods;
-    p->methods = p->enlist_methods = *p->original;
-    p->enlist_methods.xLock = lock_enlist_schema;
-    p->methods.xLock = lock_mirror;
-    p->methods.xFileControl = control_mirror;
-    file->pMethods = &p->methods;
+    p->layer.methods.xLock = lock_mirror;
+    p->layer.methods.xFileControl = control_mirror;
 
     /* SQLite 3.38 has already loaded the empty schema. */
     (void)!check_unused(db, VTABI_PARTITIONED, "", NULL);
@@ -433,8 +424,7 @@ void vtabi_partitioned_free(struct vtabi_host *host)
 
 bool vtabi_is_partitioned_schema(const struct vtabi_host *host, const char *schema)
 {
-    const sqlite3_file *file = host->partitioned ? find_file(host->db, schema) : NULL;
-    return file && file->pMethods == &host->partitioned->methods;
+    return host->partitioned && vtabi_layer_find(vtabi_get_file(host->db, schema), mirror_kind);
 }
 
 uint64_t vtabi_partitioned_get_hash(const struct vtabi_host *host)
@@ -468,10 +458,11 @@ const char *vtabi_partitioned_choose_enlist_schema(struct vtabi_host *host)
     if (!host->partitioned || sqlite3_txn_state(db, "main") == SQLITE_TXN_WRITE)
         return "main";
 
+    struct vtabi_layer *layer = &host->partitioned->enlist_layer;
     sqlite3_file *file = NULL;
-    if (!find_file(db, ENLIST_SCHEMA) && !vtabi_attach_memory_file(db, ENLIST_SCHEMA, &file) &&
-        file)
-        file->pMethods = &host->partitioned->enlist_methods;
+    if (!vtabi_get_file(db, ENLIST_SCHEMA) && !vtabi_attach_memory_file(db, ENLIST_SCHEMA, &file) &&
+        file && vtabi_layer_add(layer, file, enlist_kind))
+        layer->methods.xLock = lock_enlist_schema;
 
     /* The transaction may have locked that database earlier, without the table. */
     const int rc = check_unused(db, ENLIST_SCHEMA, "ringlet_enlist", NULL);

@@ -53,8 +53,7 @@ static unsigned get_data_version(sqlite3 *db)
  * database with one of its own. */
 static sqlite3_file *get_own_file(const struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
-    sqlite3_file *file = NULL;
-    (void)sqlite3_file_control(db, SENTINEL_SCHEMA, SQLITE_FCNTL_FILE_POINTER, &file);
+    sqlite3_file *file = vtabi_get_file(db, SENTINEL_SCHEMA);
     return file && sentinel->original && file->pMethods == sentinel->original ? file : NULL;
 }
 
@@ -89,18 +88,13 @@ static bool increment_change_counter(sqlite3_file *file)
     return !file->pMethods->xWrite(file, counter, sizeof counter, VTAB_HEADER_COUNTER_AT);
 }
 
-static void stop_watching(struct vtabi_txn_sentinel *sentinel)
-{
-    if (sentinel->file)
-        sentinel->file->pMethods = sentinel->original;
-    sentinel->file = NULL;
-}
+static const char sentinel_kind[] = "sentinel";
 
 static int unlock_and_report(sqlite3_file *file, int level)
 {
     struct vtabi_txn_sentinel *sentinel =
-        BASE_CONTAINER((sqlite3_io_methods *)file->pMethods, struct vtabi_txn_sentinel, methods);
-    stop_watching(sentinel);
+        BASE_CONTAINER(vtabi_layer_find(file, sentinel_kind), struct vtabi_txn_sentinel, layer);
+    vtabi_layer_remove(&sentinel->layer);
     sentinel->on_end(sentinel->arg);
     return file->pMethods->xUnlock(file, level);
 }
@@ -108,13 +102,8 @@ static int unlock_and_report(sqlite3_file *file, int level)
 /* Replaces the xUnlock of the locked database until its next call. */
 static void start_watching(struct vtabi_txn_sentinel *sentinel, sqlite3_file *file)
 {
-    if (file->pMethods->iVersion != 3)
-        return;
-
-    sentinel->file = file;
-    sentinel->methods = *file->pMethods;
-    sentinel->methods.xUnlock = unlock_and_report;
-    file->pMethods = &sentinel->methods;
+    if (vtabi_layer_add(&sentinel->layer, file, sentinel_kind))
+        sentinel->layer.methods.xUnlock = unlock_and_report;
 }
 
 /* Takes the kept statement from the sentinel. Returns NULL if there is none, or if the host has
@@ -158,7 +147,7 @@ void vtabi_txn_sentinel_remove_holder(struct vtabi_txn_sentinel *sentinel, sqlit
 void vtabi_txn_sentinel_set(struct vtabi_txn_sentinel *sentinel, sqlite3 *db)
 {
     const bool needs_write_lock = vtabi_running_statement_count(db) > 1;
-    stop_watching(sentinel);
+    vtabi_layer_remove(&sentinel->layer);
 
     int lock = get_lock(db);
     if (lock < 0) {

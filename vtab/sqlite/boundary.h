@@ -11,6 +11,8 @@
 #include <sqlite3ext.h>
 #include <stdbool.h>
 
+#include "vtab/sqlite/methods.h"
+
 /* One per connection. Zero-initialize it. */
 struct vtabi_txn_sentinel {
     bool is_set;   /* the other members describe a transaction */
@@ -21,11 +23,8 @@ struct vtabi_txn_sentinel {
      * within SQLite, and must not use the connection. */
     void (*on_end)(void *arg);
     void *arg;
-    /* `original` are the methods of the private database's file, or NULL if it has none. While
-     * `file` is set, it has `methods`, a copy of them that reports the unlocking. */
-    sqlite3_file *file;
-    const sqlite3_io_methods *original;
-    sqlite3_io_methods methods;
+    const sqlite3_io_methods *original; /* of the private database's file; NULL if it has none */
+    struct vtabi_layer layer;           /* reports the unlocking of that file */
     /* The statement that takes the read lock, or NULL. It would make sqlite3_close() fail, so it is
      * kept only while the table ringlet_enlist is connected, which SQLite disconnects first. The
      * caller counts the connected instances. A host may finalize the statement at any time. */

@@ -1,6 +1,7 @@
 /* Reads that leave no lock on the database file (peek.h). */
 #include "vtab/sqlite/peek.h"
 
+#include "vtab/sqlite/methods.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
@@ -78,51 +79,55 @@ void vtabi_peek_end(sqlite3 *db, sqlite3 *reader)
 
 /* The methods of an empty file in memory that shows the contents of `target`. */
 struct proxy {
-    sqlite3_io_methods methods; /* must be first */
+    struct vtabi_layer layer; /* must be first */
     sqlite3_file *target;
     bool is_written;
 };
 
+static const char proxy_kind[] = "proxy";
+
+static struct proxy *get_proxy(const sqlite3_file *file)
+{
+    return (struct proxy *)vtabi_layer_find(file, proxy_kind);
+}
+
 static int read_target(sqlite3_file *file, void *out, int len, sqlite3_int64 offset)
 {
-    sqlite3_file *target = ((const struct proxy *)file->pMethods)->target;
+    sqlite3_file *target = get_proxy(file)->target;
     return target->pMethods->xRead(target, out, len, offset);
 }
 
 static int get_target_size(sqlite3_file *file, sqlite3_int64 *size)
 {
-    sqlite3_file *target = ((const struct proxy *)file->pMethods)->target;
+    sqlite3_file *target = get_proxy(file)->target;
     return target->pMethods->xFileSize(target, size);
 }
 
 static int write_target(sqlite3_file *file, const void *data, int len, sqlite3_int64 offset)
 {
-    struct proxy *proxy = (struct proxy *)file->pMethods;
+    struct proxy *proxy = get_proxy(file);
     proxy->is_written = true;
     return proxy->target->pMethods->xWrite(proxy->target, data, len, offset);
 }
 
 static int truncate_target(sqlite3_file *file, sqlite3_int64 size)
 {
-    sqlite3_file *target = ((const struct proxy *)file->pMethods)->target;
+    sqlite3_file *target = get_proxy(file)->target;
     return target->pMethods->xTruncate(target, size);
 }
 
 /* Opens a private connection to proxy->target. The caller closes *db even if this returns false. */
 static bool open_proxy(struct proxy *proxy, int flags, sqlite3 **db)
 {
-    sqlite3_file *file;
     if (sqlite3_open_v2("proxy", db, flags | SQLITE_OPEN_PRIVATECACHE, "memdb") != SQLITE_OK ||
-        sqlite3_file_control(*db, NULL, SQLITE_FCNTL_FILE_POINTER, &file) != SQLITE_OK)
+        !vtabi_layer_add(&proxy->layer, vtabi_get_file(*db, NULL), proxy_kind))
         return false;
 
-    proxy->methods = *file->pMethods;
-    proxy->methods.iVersion = 1; /* without xFetch */
-    proxy->methods.xRead = read_target;
-    proxy->methods.xWrite = write_target;
-    proxy->methods.xTruncate = truncate_target;
-    proxy->methods.xFileSize = get_target_size;
-    file->pMethods = &proxy->methods;
+    proxy->layer.methods.iVersion = 1; /* without xFetch */
+    proxy->layer.methods.xRead = read_target;
+    proxy->layer.methods.xWrite = write_target;
+    proxy->layer.methods.xTruncate = truncate_target;
+    proxy->layer.methods.xFileSize = get_target_size;
     return true;
 }
 

@@ -2,7 +2,6 @@
 #include "vtab/sqlite/write_barrier.h"
 
 #include <limits.h>
-#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -11,30 +10,26 @@
 
 SQLITE_EXTENSION_INIT3
 
+static const char barrier_kind[] = "write barrier";
+
 /* Returns the open file of the database `schema`, or NULL unless it is on a local disk. */
 static sqlite3_file *find_permanent_file(sqlite3 *db, const char *schema)
 {
-    sqlite3_file *file = NULL;
-    if (vtabi_get_path(db, schema))
-        (void)sqlite3_file_control(db, schema, SQLITE_FCNTL_FILE_POINTER, &file);
+    sqlite3_file *file = vtabi_get_path(db, schema) ? vtabi_get_file(db, schema) : NULL;
     return file && file->pMethods ? file : NULL;
 }
 
 void vtabi_write_barrier_clear(struct vtabi_write_barrier *barrier)
 {
-    while (barrier->count) {
-        struct vtabi_watched_file *watched = &barrier->files[--barrier->count];
-        /* SQLite may have closed a rollback journal, which resets its methods. */
-        if (watched->file->pMethods == &watched->methods)
-            watched->file->pMethods = watched->original;
-    }
+    while (barrier->count)
+        vtabi_layer_remove(&barrier->files[--barrier->count].layer);
 }
 
 /* Gives all files their original methods back, and returns the result of the callback. */
 static bool pass_barrier(sqlite3_file *file)
 {
     struct vtabi_write_barrier *barrier =
-        ((const struct vtabi_watched_file *)file->pMethods)->barrier;
+        ((const struct vtabi_watched_file *)vtabi_layer_find(file, barrier_kind))->barrier;
     vtabi_write_barrier_clear(barrier);
     return barrier->before_write(barrier->arg);
 }
@@ -53,9 +48,6 @@ static int sync_after_barrier(sqlite3_file *file, int flags)
 /* Adds a file to the barrier. Returns false if that is not possible. */
 static bool watch_file(struct vtabi_write_barrier *barrier, sqlite3_file *file)
 {
-    static const size_t size_by_version[] = {
-        offsetof(sqlite3_io_methods, xShmMap), offsetof(sqlite3_io_methods, xFetch),
-        offsetof(sqlite3_io_methods, xUnfetch) + sizeof file->pMethods->xUnfetch};
     if (!file || barrier->count == BASE_COUNT(barrier->files))
         return false;
 
@@ -64,18 +56,14 @@ static bool watch_file(struct vtabi_write_barrier *barrier, sqlite3_file *file)
      * xFileControl, so they must stay. */
     if (!file->pMethods || !file->pMethods->xFileControl)
         return true;
-    const size_t version = (size_t)file->pMethods->iVersion;
-    if (version - 1 >= BASE_COUNT(size_by_version))
-        return false;
 
-    struct vtabi_watched_file *watched = &barrier->files[barrier->count++];
-    memcpy(&watched->methods, file->pMethods, size_by_version[version - 1]);
-    watched->methods.xWrite = write_after_barrier;
-    watched->methods.xSync = sync_after_barrier;
-    watched->original = file->pMethods;
-    watched->file = file;
+    struct vtabi_watched_file *watched = &barrier->files[barrier->count];
+    if (!vtabi_layer_add(&watched->layer, file, barrier_kind))
+        return false;
+    watched->layer.methods.xWrite = write_after_barrier;
+    watched->layer.methods.xSync = sync_after_barrier;
     watched->barrier = barrier;
-    file->pMethods = &watched->methods;
+    barrier->count++;
     return true;
 }
 

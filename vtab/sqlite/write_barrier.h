@@ -5,10 +5,7 @@
  * opens a write transaction on the file for every write to a virtual table that is defined in it. A
  * write barrier finds out from the files themselves. It is set in xSync, and runs a callback just
  * before SQLite first writes to or syncs one of them, which a commit that has changed nothing does
- * not do.
- *
- * While a barrier is set, each file has a copy of its own sqlite3_io_methods in which xWrite and
- * xSync are wrapped. The original methods still do all the work, so any VFS can be used. */
+ * not do. */
 #ifndef VTAB_SQLITE_WRITE_BARRIER_H
 #define VTAB_SQLITE_WRITE_BARRIER_H
 
@@ -16,11 +13,10 @@
 #include <stdbool.h>
 
 #include "base/err.h"
+#include "vtab/sqlite/methods.h"
 
 struct vtabi_watched_file {
-    sqlite3_io_methods methods; /* must be first; file->pMethods points to it */
-    const sqlite3_io_methods *original;
-    sqlite3_file *file;
+    struct vtabi_layer layer; /* must be first */
     struct vtabi_write_barrier *barrier;
 };
 
