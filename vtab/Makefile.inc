@@ -11,6 +11,10 @@ libvtab_la_SOURCES = \
 	vtab/move.h \
 	vtab/backup/backup.c \
 	vtab/backup/backup.h \
+	vtab/backup/copies.c \
+	vtab/backup/copies.h \
+	vtab/backup/instant.c \
+	vtab/backup/instant.h \
 	vtab/connection/access.c \
 	vtab/connection/forecaster.h \
 	vtab/connection/host.c \

@@ -12,6 +12,7 @@
 
 SQLITE_EXTENSION_INIT1
 
+#include "vtab/backup/copies.h"
 #include "vtab/connection/open.h"
 #include "vtab/connection/txn.h"
 #include "vtab/extension.h"
@@ -139,6 +140,7 @@ int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines
     if (vtabi_host_find(db) || (!vtabi_file_find(db, "main") && is_loaded(db)))
         return SQLITE_OK_LOAD_PERMANENTLY;
 
+    vtabi_watch_copies(db);
     BASE_TRY(vtabi_vfs_register(vtabi_resolve_attached));
     BASE_TRY(sqlite3_auto_extension((void (*)(void))open_replicated));
 

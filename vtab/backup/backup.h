@@ -6,17 +6,21 @@
 #include <sqlite3ext.h>
 
 #include "base/bytes.h"
+#include "vtab/backup/instant.h"
 
-struct base_err;
+struct backup_store_copy;
 struct model_table;
 struct node_session;
 
-/* Writes the connection's main database to `path`, and the session's store to `path` followed by
- * `dir_suffix`. Sets *size_bytes to the size of both. The main database must have no write
- * transaction. After a failure neither exists. */
-BASE_MUST int vtabi_backup_write(sqlite3 *db, struct node_session *session, const char *path,
-                                 const char *dir_suffix, uint64_t *size_bytes,
+/* Writes the connection's main database to `path`, and its store beside that. Sets *size_bytes to
+ * the size of both. The main database must have no write transaction. After a failure neither
+ * exists. */
+BASE_MUST int vtabi_backup_write(sqlite3 *db, const char *path, uint64_t *size_bytes,
                                  struct base_err *err);
+/* Stages the store of the open `source`. It also stages the file if `needs_file` is set, or if
+ * source->is_contended is set afterwards. Sets *size_bytes to the size of the store. */
+BASE_MUST int vtabi_backup_stage(struct vtab_instant *source, struct backup_store_copy *copy,
+                                 bool needs_file, uint64_t *size_bytes, struct base_err *err);
 
 /* Reads all files of a table and its materialized views in the session's store. Returns
  * CORRUPT, with the remedy, if a file is corrupt or rows have been lost. */

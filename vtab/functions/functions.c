@@ -478,30 +478,9 @@ static int import_function(struct call *call, struct base_err *err)
     return return_output(call, MODEL_SQL_TEXT);
 }
 
-/* Returns INVALID if the main database has a table in a directory that a backup would not include,
- * and sets *has_tables to whether it has any table in the default store. */
-static int check_tables_for_backup(struct vtabi_host *host, bool *has_tables, struct base_err *err)
-{
-    int rc = vtabi_exec(host->db, err, "PRAGMA main.table_list"); /* connects the tables */
-    *has_tables = false;
-    for (const struct vtabi_table *t = host->tables; rc == BASE_OK && t; t = t->next) {
-        if (strcmp(t->schema, "main") != 0 || node_is_url(t->node_spec))
-            continue;
-        *has_tables = true;
-        if (t->node_spec.len)
-            rc = base_err_set(err, BASE_E_INVALID,
-                              "table %s is stored in node='%.*s', so a copy would share its data; "
-                              "use `ringlet backup create DIR DEST` and VACUUM INTO",
-                              t->name, BASE_SLICE_ARG(t->node_spec));
-    }
-    return rc;
-}
-
 static int write_backup(struct vtabi_host *host, const char *path, uint64_t *size_bytes,
                         struct base_err *err)
 {
-    struct vtabi_site *site;
-    bool has_tables;
     if (sqlite3_txn_state(host->db, "main") == SQLITE_TXN_WRITE)
         return base_err_set(err, BASE_E_INVALID,
                             "cannot run in a transaction that writes; COMMIT first");
@@ -510,14 +489,11 @@ static int write_backup(struct vtabi_host *host, const char *path, uint64_t *siz
                             "cannot run inside BEGIN, because the copy would not have the "
                             "transaction's snapshot; COMMIT first");
 
-    BASE_TRY(check_tables_for_backup(host, &has_tables, err));
     if (host->default_site && host->default_site->location)
         return base_err_set(err, BASE_E_INVALID,
-                            "the connection uses a cluster; use `ringlet backup create URL DEST`");
-    BASE_TRY(vtabi_host_open_default_site(host, !has_tables, &site, err));
-    if (vtabi_check_files_writable(site, NULL) == BASE_OK)
-        (void)!node_enable_writes(site->node, NULL); /* without it, only an owner can help */
-    return vtabi_backup_write(host->db, site->session, path, VTABI_STORE_SUFFIX, size_bytes, err);
+                            "the connection uses a cluster; use `ringlet backup create URL DEST`, "
+                            "or `ringlet db export` for one keyspace");
+    return vtabi_backup_write(host->db, path, size_bytes, err);
 }
 
 static int backup_function(struct call *call, struct base_err *err)

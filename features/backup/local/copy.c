@@ -7,6 +7,7 @@
 #include "features/backup/local/copy.h"
 
 #include <arpa/inet.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
@@ -32,6 +33,8 @@ struct backup_store_copy {
     struct base_fs *fs;
     char file[PATH_SIZE], dir[PATH_SIZE]; /* the final names */
     char staging[PATH_SIZE], staged_file[PATH_SIZE], staged_dir[PATH_SIZE];
+    char old_dir[PATH_SIZE]; /* the place in `staging` of a store that is replaced */
+    bool joins_file;
     int staging_fd;      /* holds a lock on `staging`, or is -1 */
     char checkpoint[37]; /* its ID; empty if there is none */
     uint64_t renewed_ns;
@@ -70,7 +73,7 @@ static int resolve_future_path(const char *path, char out[PATH_SIZE], struct bas
     return BASE_OK;
 }
 
-static bool is_data_directory(const char *path)
+bool backup_is_data_directory(const char *path)
 {
     char sstables[PATH_SIZE];
     return format_path(sstables, path, "/", BASE_SLICE_LIT("store/sst"), NULL) == BASE_OK &&
@@ -106,7 +109,7 @@ int backup_check_path(const char *path, struct base_err *err)
     char prefix[PATH_SIZE];
     BASE_TRY(resolve_future_path(path, prefix, err));
     for (char *slash; (slash = strrchr(prefix, '/')) != NULL; *slash = 0) {
-        if (is_data_directory(prefix) || is_change_log_directory(prefix))
+        if (backup_is_data_directory(prefix) || is_change_log_directory(prefix))
             return base_err_set(err, BASE_E_INVALID,
                                 "cannot write a backup to %s, because a store manages the contents "
                                 "of %s; choose a path outside that directory",
@@ -209,15 +212,35 @@ int backup_store_copy_begin(struct backup_store_copy *c, uint64_t *epoch, struct
 
 /* Opening and closing. */
 
+int backup_check_store_unused(const char *file, const char *dir_suffix, struct base_err *err)
+{
+    char path[PATH_SIZE];
+    struct flock lock = {.l_type = F_WRLCK};
+    snprintf(path, sizeof path, "%s%s/LOCK", file, dir_suffix);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0)
+        return BASE_OK;
+
+    const bool is_unused = fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_UNLCK;
+    close(fd);
+    return is_unused ? BASE_OK
+                     : base_err_set(err, BASE_E_EXISTS,
+                                    "%s%s is in use, and cannot be replaced; close its connections",
+                                    file, dir_suffix);
+}
+
 static int check_names_are_free(const struct backup_store_copy *c, struct base_err *err)
 {
+    if (c->joins_file && (backup_is_data_directory(c->dir) || access(c->dir, F_OK) != 0))
+        return backup_check_store_unused(c->dir, "", err);
+
     /* SQLite would apply an old journal to the new file. */
     static const char *const journals[] = {"-wal", "-journal"};
     char path[PATH_SIZE];
     struct stat st;
-    const char *taken = lstat(c->file, &st) == 0  ? c->file
-                        : lstat(c->dir, &st) == 0 ? c->dir
-                                                  : NULL;
+    const char *taken = lstat(c->dir, &st) == 0    ? c->dir
+                        : lstat(c->file, &st) == 0 ? c->file
+                                                   : NULL;
     for (size_t i = 0; !taken && i < BASE_COUNT(journals); i++)
         if (format_path(path, c->file, "", base_slice_str(journals[i]), NULL) == BASE_OK &&
             lstat(path, &st) == 0)
@@ -235,6 +258,7 @@ static int set_paths(struct backup_store_copy *c, const char *file, const char *
     BASE_TRY(format_path(c->staging, c->file, "", BASE_SLICE_LIT("-partial"), err));
     BASE_TRY(format_path(c->staged_file, c->staging, "/", BASE_SLICE_LIT("copied-file"), err));
     BASE_TRY(format_path(c->staged_dir, c->staging, "/", BASE_SLICE_LIT("copied-store"), err));
+    BASE_TRY(format_path(c->old_dir, c->staging, "/", BASE_SLICE_LIT("old-store"), err));
     return backup_check_path(c->file, err);
 }
 
@@ -253,7 +277,7 @@ static int lock_staging(struct backup_store_copy *c, struct base_err *err)
 }
 
 int backup_store_copy_open(struct node_session *session, const char *file, const char *dir_suffix,
-                           struct backup_store_copy **out, struct base_err *err)
+                           bool joins_file, struct backup_store_copy **out, struct base_err *err)
 {
     struct backup_store_copy *c = calloc(1, sizeof *c);
     *out = NULL;
@@ -262,6 +286,7 @@ int backup_store_copy_open(struct node_session *session, const char *file, const
 
     c->session = session;
     c->fs = node_posix_fs();
+    c->joins_file = joins_file;
     c->staging_fd = -1;
     base_buf_init(&c->response, SIZE_MAX);
 
@@ -270,6 +295,8 @@ int backup_store_copy_open(struct node_session *session, const char *file, const
         rc = lock_staging(c, err);
     if (rc == BASE_OK)
         rc = check_names_are_free(c, err);
+    if (rc == BASE_OK)
+        rc = node_remove_tree(c->old_dir, err);
 
     if (rc == BASE_OK)
         *out = c;
@@ -291,6 +318,7 @@ void backup_store_copy_close(struct backup_store_copy *c)
     if (c->staging_fd >= 0) { /* a directory of this name that holds other files is kept */
         (void)!node_remove_tree(c->staged_file, NULL);
         (void)!node_remove_tree(c->staged_dir, NULL);
+        (void)!node_remove_tree(c->old_dir, NULL);
         (void)rmdir(c->staging);
         close(c->staging_fd);
     }
@@ -299,6 +327,28 @@ void backup_store_copy_close(struct backup_store_copy *c)
 }
 
 /* Copying. */
+
+/* The group's rights must not go to another group. Some file systems have no permissions. */
+void backup_copy_permissions(const char *path, const struct stat *original)
+{
+    const bool has_group =
+        chown(path, geteuid() == 0 ? original->st_uid : (uid_t)-1, original->st_gid) == 0;
+    const mode_t mode = original->st_mode & 0777;
+    (void)chmod(path, has_group ? mode : (mode & 0707) | (mode & 0007) << 3);
+}
+
+/* Gives an entry of the staged store the permissions that it has in the original. */
+static void follow_original(const struct backup_store_copy *c, const char *name,
+                            const char *fallback)
+{
+    char path[2 * PATH_SIZE];
+    struct stat st;
+    snprintf(path, sizeof path, "%s%s", node_dir(node_session_node(c->session)), name);
+    if (stat(path, &st) != 0 && (!fallback || stat(fallback, &st) != 0))
+        return;
+    snprintf(path, sizeof path, "%s%s", c->staged_dir, name);
+    backup_copy_permissions(path, &st);
+}
 
 /* Checks for an interrupt, and renews the checkpoint's lease when that is due. */
 static int keep_alive(struct backup_store_copy *c, struct base_err *err)
@@ -370,6 +420,8 @@ static int copy_file(struct backup_store_copy *c, const char *source_dir,
 
     base_file_close(from);
     base_file_close(to);
+    if (rc == BASE_OK)
+        follow_original(c, target + strlen(c->staged_dir), source);
     return rc;
 }
 
@@ -383,6 +435,8 @@ static int for_each_directory(struct backup_store_copy *c,
     for (size_t i = 0; i < BASE_COUNT(names); i++) {
         BASE_TRY(format_path(path, c->staged_dir, "", base_slice_str(names[i]), err));
         BASE_TRY(apply(c->fs, path, err));
+        if (apply == base_fs_sync_dir)
+            follow_original(c, names[i], NULL);
     }
     return BASE_OK;
 }
@@ -409,15 +463,34 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
     return rc == BASE_OK ? for_each_directory(c, base_fs_sync_dir, err) : rc;
 }
 
+int backup_store_copy_remove_old(struct backup_store_copy *c, struct base_err *err)
+{
+    BASE_ASSERT(c->joins_file);
+    BASE_TRY(check_names_are_free(c, err));
+    return rename(c->dir, c->old_dir) == 0 || errno == ENOENT
+               ? BASE_OK
+               : base_err_errno(err, "replace", c->dir);
+}
+
+/* The options of a store that is replaced belong to its place, not to its data. */
+static int replace_store(struct backup_store_copy *c, struct base_err *err)
+{
+    char from[PATH_SIZE], to[PATH_SIZE];
+    BASE_TRY(backup_store_copy_remove_old(c, err));
+    BASE_TRY(format_path(from, c->old_dir, "/", BASE_SLICE_LIT("ringlet.yaml"), err));
+    BASE_TRY(format_path(to, c->staged_dir, "/", BASE_SLICE_LIT("ringlet.yaml"), err));
+    return rename(from, to) == 0 || errno == ENOENT ? BASE_OK : base_err_errno(err, "move", from);
+}
+
 static int publish(struct backup_store_copy *c, struct base_err *err)
 {
     char parent[PATH_SIZE];
     const int parent_len = (int)(strrchr(c->file, '/') - c->file);
     snprintf(parent, sizeof parent, "%.*s", parent_len ? parent_len : 1, c->file);
-    BASE_TRY(check_names_are_free(c, err));
+    BASE_TRY(c->joins_file ? replace_store(c, err) : check_names_are_free(c, err));
     BASE_TRY(base_fs_rename(c->fs, c->staged_dir, c->dir, err));
     int rc = base_fs_sync_dir(c->fs, parent, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK && !c->joins_file)
         rc = base_fs_rename(c->fs, c->staged_file, c->file, err);
     if (rc == BASE_OK)
         return base_fs_sync_dir(c->fs, parent, err);
@@ -425,8 +498,7 @@ static int publish(struct backup_store_copy *c, struct base_err *err)
     return rc;
 }
 
-int backup_store_copy_finish(struct backup_store_copy *c, uint64_t *size_bytes,
-                             struct base_err *err)
+int backup_store_copy_stage(struct backup_store_copy *c, uint64_t *size_bytes, struct base_err *err)
 {
     BASE_ASSERT(c->checkpoint[0] && c->staging_fd >= 0);
     *size_bytes = 0;
@@ -439,10 +511,12 @@ int backup_store_copy_finish(struct backup_store_copy *c, uint64_t *size_bytes,
     if (rc == BASE_OK)
         rc = copy_checkpoint(c, base_buf_view(&description), size_bytes, err);
     base_buf_fini(&description);
-
-    if (rc == BASE_OK)
-        rc = publish(c, err);
-    if (rc == BASE_OK)
-        end_checkpoint(c, "--backed-up");
     return rc;
+}
+
+int backup_store_copy_publish(struct backup_store_copy *c, struct base_err *err)
+{
+    BASE_TRY(publish(c, err));
+    end_checkpoint(c, "--backed-up");
+    return BASE_OK;
 }
