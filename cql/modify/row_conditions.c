@@ -22,28 +22,40 @@ struct writer {
     struct cql_transaction port;
 };
 
-/* Returns a required column without a value in the row, or NULL. A dead row needs none. */
+/* Returns a required column that has no value in the row after a deletion at `deleted_us`, or NULL.
+ * A dead row needs none. */
 static const struct model_column *find_missing(const struct cqli_run *run,
-                                               const struct model_row *row)
+                                               const struct model_row *row, int64_t deleted_us)
 {
     const struct cql_rows *rows = run->items->modify->rows;
-    bool is_live = row->flags & MODEL_ROW_LIVENESS && (!row->ttl || row->expires_s > run->now_s);
+    bool is_live =
+        model_row_liveness_ts(row) > deleted_us && (!row->ttl || row->expires_s > run->now_s);
     size_t found = 0;
     struct model_cell cell;
 
     for (struct model_cells it = model_cells_begin(row); model_cells_next(&it, &cell) > 0;) {
-        is_live |= model_cell_is_live(&cell);
-        found += found < rows->required_count && model_cell_is_live(&cell) &&
-                 cell.column == rows->required[found]->id;
+        const bool has_value = model_cell_is_live(&cell) && cell.ts > deleted_us;
+        is_live |= has_value;
+        found +=
+            found < rows->required_count && has_value && cell.column == rows->required[found]->id;
     }
     return is_live && found < rows->required_count ? rows->required[found] : NULL;
 }
 
+/* A row has a condition if its newest values lack a required one, since a stored tombstone may
+ * delete the older ones. */
 static bool has_condition(const struct cqli_run *run, const struct cqli_row_part *part)
 {
     struct model_row row;
-    return run->items->modify->rows->are_new ||
-           (model_row_decode(part->row, &row) && find_missing(run, &row));
+    struct model_cell cell;
+    if (run->items->modify->rows->are_new || !model_row_decode(part->row, &row))
+        return run->items->modify->rows->are_new;
+
+    int64_t newest_us = model_row_liveness_ts(&row);
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;)
+        if (model_cell_is_live(&cell) && cell.ts > newest_us)
+            newest_us = cell.ts;
+    return newest_us != MODEL_TS_NONE && find_missing(run, &row, newest_us - 1);
 }
 
 bool cqli_rows_have_conditions(const struct cqli_run *run)
@@ -81,16 +93,17 @@ static int limit_expiry(struct writer *w, struct cqli_row_part *part, const stru
     return BASE_OK;
 }
 
-/* Lists the row if it is at fault. `stored` is the live row with its key, or NULL. */
+/* Lists the row if it is at fault. `stored` is the live row with its key, or NULL, and
+ * `deleted_us` the time of the latest tombstone that covers it. */
 static int check_row(struct writer *w, const struct cqli_partition *p, struct cqli_row_part *part,
-                     const struct model_row *stored)
+                     const struct model_row *stored, int64_t deleted_us)
 {
     struct model_row row;
     struct base_err reason = {0};
     if (!model_row_decode(part->row, &row))
         return BASE_E_CORRUPT;
 
-    const struct model_column *missing = find_missing(w->run, &row);
+    const struct model_column *missing = find_missing(w->run, &row, deleted_us);
     if (w->rows->are_new && stored && model_row_liveness_ts(stored) != model_row_liveness_ts(&row))
         base_err_set(&reason, BASE_E_INVALID,
                      "UNIQUE constraint failed: the cluster has another row with this key; change "
@@ -114,20 +127,31 @@ static int check_row(struct writer *w, const struct cqli_partition *p, struct cq
 static int check_partition(struct writer *w, const struct cqli_partition *p,
                            struct model_source *source, struct base_err *err)
 {
-    struct model_partition partition;
+    struct model_partition partition = {.deletion = MODEL_DELETION_NONE};
     BASE_TRY(source->ops->partition(source, &partition, err));
     struct model_item item = {.kind = partition.pkey.len ? MODEL_ITEM_MARKER : MODEL_ITEM_END};
+    const struct model_purge purge = {.now_s = w->run->now_s, .live_only = true};
+    BASE_AUTO_BUF(live, CQLI_WRITE_LEN_MAX);
+    int64_t range_us = item.after.ts = MODEL_TS_NONE;
 
     for (struct cqli_row_part *part = p->rows; part; part = part->next) {
-        while (item.kind == MODEL_ITEM_MARKER ||
-               (item.kind == MODEL_ITEM_ROW && base_slice_compare(item.ckey, part->ckey) < 0))
+        while (item.kind != MODEL_ITEM_END && base_slice_compare(item.ckey, part->ckey) < 0) {
+            range_us = item.kind == MODEL_ITEM_MARKER ? item.after.ts : range_us;
             BASE_TRY(source->ops->next(source, &item, err));
+        }
 
-        struct model_row stored;
-        const bool exists = item.kind == MODEL_ITEM_ROW &&
-                            base_slice_equal(item.ckey, part->ckey) &&
-                            model_row_decode(item.row, &stored);
-        BASE_TRY(cqli_check_alloc(err, check_row(w, p, part, exists ? &stored : NULL)));
+        struct model_row stored = {.deletion = MODEL_DELETION_NONE};
+        bool exists = false;
+        base_buf_reset(&live);
+        if (item.kind == MODEL_ITEM_ROW && base_slice_equal(item.ckey, part->ckey) &&
+            model_row_decode(item.row, &stored))
+            BASE_TRY(
+                cqli_check_alloc(err, model_row_purge(item.row, &purge, &live, NULL, &exists)));
+
+        int64_t deleted_us = partition.deletion.ts > range_us ? partition.deletion.ts : range_us;
+        deleted_us = stored.deletion.ts > deleted_us ? stored.deletion.ts : deleted_us;
+        exists = exists && model_row_decode(base_buf_view(&live), &stored);
+        BASE_TRY(cqli_check_alloc(err, check_row(w, p, part, exists ? &stored : NULL, deleted_us)));
     }
     return BASE_OK;
 }
@@ -201,6 +225,7 @@ static int plan_chunk(struct writer *w)
         .spec = {.reads = base_arena_alloc(exec->arena, CHUNK_PARTITIONS * sizeof *t->reads),
                  .partitions = partitions,
                  .keeps_timestamps = true,
+                 .keeps_tombstones = true,
                  .consistency = exec->consistency,
                  .decide = decide,
                  .ctx = w},

@@ -38,6 +38,7 @@ struct model_transaction {
     struct base_slice footprint;
     bool footprint_lacks_cells; /* `footprint` only names the rows and ranges, and has no cells */
     bool keeps_timestamps;      /* as in struct model_write */
+    bool keeps_tombstones;      /* in the `rows` of the reads, if this node coordinates */
     size_t kept_count;          /* the last so many of `mutations` keep their timestamps anyway */
     int consistency; /* enum base_consistency, for writes to tables that are not transactional */
     /* Majorities of the local data centre suffice, unless one of the tables is transactional. */

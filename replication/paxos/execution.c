@@ -158,7 +158,10 @@ static int open_read_rows(struct repli_txn *t, struct model_transaction *spec, s
 {
     const int64_t now_s = repli_now_s(t->repl);
     const struct model_merge_options options = {
-        .purge = {.now_s = now_s, .gc_before_s = now_s, .purgeable_ts = INT64_MAX}};
+        .keep_tombstones = spec->keeps_tombstones,
+        .purge = {.now_s = now_s,
+                  .gc_before_s = spec->keeps_tombstones ? INT64_MIN : now_s,
+                  .purgeable_ts = INT64_MAX}};
     for (size_t i = 0; i < t->part_count; i++)
         t->parts[i].opened_reads = 0;
 

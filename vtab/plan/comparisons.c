@@ -35,6 +35,7 @@ struct reader {
     struct vtabi_text_query texts;
     struct base_slice statement;   /* its text, or empty while a view or a trigger is read */
     struct base_slice token, rest; /* the current token, and what follows it */
+    bool needs_views;              /* some source may be a view whose text is not known */
     bool has_read;                 /* some text has named the table */
     bool needs_values;             /* the result depends on a parameter */
     bool needs_rows;               /* the result depends on the rows of a partner */
@@ -260,6 +261,7 @@ static bool find_in_table(struct reader *r, struct base_slice schema, struct bas
     struct vtabi_partner partner = {schema, sql_strip_quotes(source), .column = name};
     const enum vtabi_presence presence = vtabi_find_partner(r->table->host, &partner);
     r->has_passed_unknown |= presence == VTABI_PRESENCE_UNKNOWN;
+    r->needs_views |= presence == VTABI_PRESENCE_UNKNOWN && sql_is_name(source);
     if (presence == VTABI_PRESENT)
         *out = (struct operand){.partner = partner};
     return presence == VTABI_PRESENT;
@@ -450,13 +452,13 @@ static void check_side(struct reader *r, struct operand a, struct operand b, boo
         refuse(r, a.column, "give the value in the form that the column returns");
 }
 
-/* Checks the comparison of a column of the table with one of an ordinary table, in this order. */
+/* Checks the comparison of a column of the table with one of another table, in this order. */
 static void check_partner(struct reader *r, struct operand left, struct operand right,
                           bool is_hidden)
 {
     const struct operand own = left.column ? left : right, other = left.column ? right : left;
     struct vtabi_partner partner = other.partner;
-    if (!own.column || own.is_formatted || !sql_has_collation(own.type) || !partner.is_ordinary ||
+    if (!own.column || own.is_formatted || !sql_has_collation(own.type) || !partner.is_untyped ||
         r->rc != BASE_OK)
         return;
 
@@ -481,6 +483,23 @@ static void check_partner(struct reader *r, struct operand left, struct operand 
     if (rc != BASE_OK)
         r->rc =
             base_err_wrap(r->err, rc, "%s.%.*s", r->table->name, BASE_SLICE_ARG(own.column->name));
+}
+
+/* Checks the columns that a NATURAL join may compare, or those in the list of USING. The first
+ * source that has such a column supplies the left operand. */
+static void check_common_columns(struct reader *r, struct scope scope, struct base_slice list)
+{
+    for (int i = 0; i < r->table->column_count; i++) {
+        const struct base_slice name = sql_get_column_name(&r->table->declared[i]);
+        struct base_slice text = list, token;
+        struct operand left = {0};
+        while ((token = next_in_query(&text)).len && !sql_may_be_name(token, name))
+            ;
+        if ((token.len || !list.len) &&
+            vtabi_is_column_used(r->plan->columns_used, r->table->first_user_column + i) &&
+            find_in_sources(r, scope, NO_NAME, name, &left))
+            check_partner(r, left, get_column(r, i), false);
+    }
 }
 
 /* Checks the columns of the two queries around EXCEPT or INTERSECT. `next` is the second. */
@@ -632,7 +651,7 @@ static void check_membership(struct reader *r, struct scope scope, struct operan
     struct vtabi_partner named = {.table = sql_strip_quotes(r->token),
                                   .column = BASE_SLICE_LIT("")};
     const bool is_query = sql_token_is(r->token, "(");
-    if (!left.partner.is_ordinary)
+    if (!left.partner.is_untyped)
         return;
 
     if (is_query && sql_token_is(peek(text), "select") &&
@@ -763,6 +782,13 @@ static struct operand read_group(struct reader *r, struct scope scope, struct ba
             scope = enter_query(&outer, get_unread(r));
         if (sql_token_is(r->token, "except") || sql_token_is(r->token, "intersect"))
             check_compound(r, scope, r->rest);
+        if (sql_token_is(r->token, "natural"))
+            check_common_columns(r, scope, NO_NAME);
+        if (sql_token_is(r->token, "using")) {
+            struct base_slice list = r->rest;
+            (void)sql_next_token(&list);
+            check_common_columns(r, scope, list);
+        }
         if (sql_token_is(opener, "cast") && accept_any(r, " as ")) {
             result = read_cast_type(r);
             continue;
@@ -948,8 +974,9 @@ int vtabi_check_comparisons(const struct vtabi_table *table, const struct vtabi_
                          vtabi_is_column_used(plan->columns_used, table->hidden[kind][1]);
 
     /* Listing the views and triggers costs a query, so they are read only if no statement names the
-     * table itself. */
-    for (int pass = 0; (is_affected || r.uses_hidden) && !r.has_read && pass < 2; pass++) {
+     * table itself, or one may also name a view. */
+    for (int pass = 0; (is_affected || r.uses_hidden) && (!r.has_read || r.needs_views) && pass < 2;
+         pass++) {
         r.texts.skips_stored = pass == 0;
         BASE_TRY(base_err_explain(err, vtabi_visit_texts(table->host->db, &r.texts),
                                   "read the statement"));

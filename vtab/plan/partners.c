@@ -5,12 +5,23 @@
 #include "model/sql/time.h"
 #include "vtab/sqlite/time.h"
 
-static bool has_visible_column(const struct vtabi_table *table, struct base_slice name)
+#define PARTITIONED_ROWS_MAX 5000 /* a LIMIT up to this needs no permission to scan */
+
+static enum vtabi_presence find_partitioned(const struct vtabi_table *table,
+                                            struct vtabi_partner *partner)
 {
-    for (int i = 0; i < table->column_count; i++)
-        if (base_slice_equal_nocase(name, sql_get_column_name(&table->declared[i])))
-            return true;
-    return false;
+    for (int i = 0; i < table->column_count; i++) {
+        const struct sql_declared_column *column = &table->declared[i];
+        if (!base_slice_equal_nocase(partner->column, sql_get_column_name(column)))
+            continue;
+
+        partner->is_partitioned = true;
+        partner->is_untyped =
+            strcmp(column->sql_type, "TEXT") == 0 && strcmp(column->collation, "BINARY") == 0;
+        partner->collation = VTABI_PARTNER_BINARY;
+        return VTABI_PRESENT;
+    }
+    return VTABI_ABSENT;
 }
 
 enum vtabi_presence vtabi_find_partner(const struct vtabi_host *host, struct vtabi_partner *partner)
@@ -19,7 +30,7 @@ enum vtabi_presence vtabi_find_partner(const struct vtabi_host *host, struct vta
         if (base_slice_equal_nocase(partner->table, base_slice_str(t->name)) &&
             (!partner->schema.len ||
              base_slice_equal_nocase(partner->schema, base_slice_str(t->schema))))
-            return has_visible_column(t, partner->column) ? VTABI_PRESENT : VTABI_ABSENT;
+            return find_partitioned(t, partner);
 
     char *schema = partner->schema.len ? vtabi_strdup(partner->schema) : NULL;
     char *table = vtabi_strdup(partner->table), *column = vtabi_strdup(partner->column);
@@ -37,8 +48,8 @@ enum vtabi_presence vtabi_find_partner(const struct vtabi_host *host, struct vta
     sqlite3_free(table);
     sqlite3_free(column);
 
-    partner->is_ordinary = presence == VTABI_PRESENT;
-    if (partner->is_ordinary && sqlite3_strlike("ringlet!_%", collation, '!') != 0)
+    partner->is_untyped = presence == VTABI_PRESENT;
+    if (partner->is_untyped && sqlite3_strlike("ringlet!_%", collation, '!') != 0)
         partner->collation =
             sqlite3_stricmp(collation, "NOCASE") ? VTABI_PARTNER_BINARY : VTABI_PARTNER_NOCASE;
     return presence;
@@ -79,10 +90,15 @@ int vtabi_check_partner(sqlite3 *db, const struct vtabi_partner *partner,
                         struct base_err *err)
 {
     const bool tests_text = partner->collation != VTABI_PARTNER_TYPED;
-    const bool tests_blobs = type->kind == MODEL_TYPE_UUID || type->kind == MODEL_TYPE_TIMEUUID;
+    const bool tests_blobs = !partner->is_partitioned &&
+                             (type->kind == MODEL_TYPE_UUID || type->kind == MODEL_TYPE_TIMEUUID);
     sqlite3_stmt *row = NULL;
     if (!tests_text && !tests_blobs)
         return BASE_OK;
+
+    const bool is_cut = partner->is_partitioned && row_count < 0;
+    if (is_cut)
+        row_count = PARTITIONED_ROWS_MAX;
     if (vtabi_prepare(db, &row, NULL, "SELECT \"%.*w\" FROM %s%.*w%s\"%.*w\" LIMIT %d",
                       BASE_SLICE_ARG(partner->column), partner->schema.len ? "\"" : "",
                       (int)partner->schema.len,
@@ -96,6 +112,7 @@ int vtabi_check_partner(sqlite3 *db, const struct vtabi_partner *partner,
     struct model_sql_value given = {0}, shown = {0};
     bool differs = false;
     while (row && !differs && sqlite3_step(row) == SQLITE_ROW) {
+        row_count--;
         vtabi_value_get(sqlite3_column_value(row, 0), &given);
         differs = (given.kind == MODEL_SQL_TEXT ? tests_text
                                                 : given.kind == MODEL_SQL_BLOB && tests_blobs) &&
@@ -104,6 +121,12 @@ int vtabi_check_partner(sqlite3 *db, const struct vtabi_partner *partner,
 
     if (sqlite3_finalize(row) == SQLITE_NOMEM)
         return base_err_no_memory(err, NULL);
+    if (!differs && is_cut && row_count == 0)
+        return base_err_set(err, BASE_E_INVALID,
+                            "SQLite would compare %.*s.%.*s as plain text here: give that operand "
+                            "COLLATE %s",
+                            BASE_SLICE_ARG(partner->table), BASE_SLICE_ARG(partner->column),
+                            sql_collation_name(type));
     if (!differs)
         return BASE_OK;
     return base_err_set(err, BASE_E_INVALID,

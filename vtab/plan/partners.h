@@ -11,7 +11,8 @@ struct vtabi_partner {
     struct base_slice schema, table, column;
     /* How it compares two texts. A column that cannot be examined counts as typed. */
     enum { VTABI_PARTNER_TYPED, VTABI_PARTNER_BINARY, VTABI_PARTNER_NOCASE } collation;
-    bool is_ordinary;   /* its table is not a partitioned one */
+    /* It may have any spelling, being in an ordinary table, or text in a partitioned one. */
+    bool is_untyped, is_partitioned;
     bool may_be_prefix; /* the comparison is also right for the beginning of a time */
 };
 
@@ -21,9 +22,10 @@ enum vtabi_presence { VTABI_PRESENCE_UNKNOWN, VTABI_ABSENT, VTABI_PRESENT };
 enum vtabi_presence vtabi_find_partner(const struct vtabi_host *host,
                                        struct vtabi_partner *partner);
 
-/* Returns INVALID, with the remedy, if one of the first `row_count` values of an ordinary partner
+/* Returns INVALID, with the remedy, if one of the first `row_count` values of an untyped partner
  * is a value of the SQL type `type` in a form that SQLite would not match. A negative count stands
- * for all. A partner that cannot be read passes. It may also fail with NOMEM. */
+ * for all, and then a partitioned table with too many rows to read fails too. A partner that cannot
+ * be read passes. It may also fail with NOMEM. */
 BASE_MUST int vtabi_check_partner(sqlite3 *db, const struct vtabi_partner *partner,
                                   const struct model_type *type, enum sql_format format,
                                   int row_count, struct base_err *err);

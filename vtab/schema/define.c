@@ -30,8 +30,10 @@ bool vtabi_is_declared_as(const struct sql_declared_column *declared, const stru
         return type->kind == MODEL_TYPE_TIMESTAMP;
     if (declared->format == SQL_FORMAT_BLOB)
         return model_type_get_float_dimensions(type) > 0;
+    /* A shadow table may list a duration without a collation. */
     return strcmp(declared->sql_type, sql_storage_class(type)) == 0 &&
-           strcmp(declared->collation, sql_collation_name(type)) == 0;
+           (strcmp(declared->collation, sql_collation_name(type)) == 0 ||
+            (type->kind == MODEL_TYPE_DURATION && strcmp(declared->collation, "BINARY") == 0));
 }
 
 /* Returns the declaration for a column of the schema. If `definition` lists the column, it supplies

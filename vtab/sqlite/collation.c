@@ -11,6 +11,7 @@
 
 #include "model/sql/column.h"
 #include "model/sql/time.h"
+#include "model/type/arith.h"
 #include "vtab/sqlite/time.h"
 
 #include <ctype.h>
@@ -284,6 +285,26 @@ static int compare_with_type_range(enum model_operand operand)
     return operand == MODEL_OPERAND_BELOW_ALL ? -1 : operand == MODEL_OPERAND_ABOVE_ALL;
 }
 
+/* Compares two serialized values. As in PostgreSQL, a month counts as 30 days of 24 hours.
+ * Durations of equal length differ if their months or days do. */
+static int compare_values(const struct model_type *type, struct base_slice a, struct base_slice b)
+{
+    struct model_duration x, y;
+    if (type->kind != MODEL_TYPE_DURATION || !model_duration_decode(a, &x) ||
+        !model_duration_decode(b, &y))
+        return model_value_compare(type, a, b);
+
+    const int64_t day_ns = MODEL_DAY_MS * 1000000, months = (int64_t)x.months - y.months;
+    const int64_t days = (int64_t)x.days - y.days, rest_ns = x.ns % day_ns - y.ns % day_ns;
+    const int64_t length_days =
+        30 * months + days + (x.ns / day_ns - y.ns / day_ns) + rest_ns / day_ns;
+    const int64_t order = length_days        ? length_days
+                          : rest_ns % day_ns ? rest_ns
+                          : months           ? months
+                                             : days;
+    return (order > 0) - (order < 0);
+}
+
 static int collate(void *arg, int a_len, const void *a_data, int b_len, const void *b_data)
 {
     struct collation *collation = arg;
@@ -294,8 +315,8 @@ static int collate(void *arg, int a_len, const void *a_data, int b_len, const vo
     const enum model_operand y = convert_text_operand(collation, b, &collation->right);
     int c = compare_with_type_range(x) - compare_with_type_range(y);
     if (c == 0 && compare_with_type_range(x) == 0)
-        c = model_value_compare(collation->type, base_buf_view(&collation->left),
-                                base_buf_view(&collation->right));
+        c = compare_values(collation->type, base_buf_view(&collation->left),
+                           base_buf_view(&collation->right));
     if (c == 0)
         c = (x == MODEL_OPERAND_ROUNDED_DOWN) - (y == MODEL_OPERAND_ROUNDED_DOWN);
     return c || x == MODEL_OPERAND_EXACT ? c : base_slice_compare(a, b);
@@ -333,7 +354,7 @@ int vtabi_collations_register(sqlite3 *db)
         register_collation(db, sql_collation_name(&model_sql_datetime_us), &model_sql_datetime_us));
     for (enum model_type_kind kind = 0; kind < MODEL_TYPE_LIST; kind++) {
         const struct model_type *type = model_type_scalar(kind);
-        if (type && sql_has_collation(type))
+        if (type && (sql_has_collation(type) || kind == MODEL_TYPE_DURATION))
             BASE_TRY(register_collation(db, sql_collation_name(type), type));
     }
     return SQLITE_OK;

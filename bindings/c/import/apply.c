@@ -15,11 +15,10 @@ struct writer {
     struct capi_load *load;
     struct base_buf block, records, sorted, rows, static_row, mutations;
     size_t mutation_count;
-    uint64_t row_count; /* in the blocks before the current one */
-    /* How a NULL erases a stored value. One row tombstone costs reads less than many of cells. */
-    enum { ERASE_NOTHING, ERASE_ROW, ERASE_CELL } erasure;
+    uint64_t row_count;          /* in the blocks before the current one */
+    bool writes_nulls;           /* a NULL may have to erase a stored value */
     struct node_session *reader; /* looks up the rows that exist; NULL if none can matter */
-    bool assumes_empty;          /* ERASE_NOTHING was chosen because the table is empty */
+    bool assumes_empty;          /* NULLs are not written, because the table is empty */
     bool needs_empty;            /* a row relies on that, so the commit checks it */
     bool has_row_field, has_static_field; /* the frame has a regular, or a static, column */
     bool is_given;                        /* the last mutation has the frame's timestamps */
@@ -121,9 +120,7 @@ static int put_cell(struct writer *w, struct model_row_builder *row,
     struct model_cell cell = {.column = column->id, .ts = row->row_ts, .local_s = w->now_s};
     if (!value.data) {
         cell.flags = is_multicell ? MODEL_CELL_COMPLEX_DELETION : MODEL_CELL_DEAD;
-        return w->erasure == ERASE_NOTHING || row->flags & MODEL_ROW_DELETION
-                   ? BASE_OK
-                   : model_row_put_cell(row, &cell);
+        return w->writes_nulls ? model_row_put_cell(row, &cell) : BASE_OK;
     }
     cell.flags = ttl ? MODEL_CELL_EXPIRING : 0;
     cell.ttl = ttl;
@@ -220,8 +217,6 @@ static int build_row(struct writer *w, const struct capi_record *record, bool is
     if (model_table_writes_row_markers(w->load->table) &&
         !(is_update && w->load->table->options.cdc))
         BASE_TRY(model_row_put_liveness(&row, get_ttl(w, w->expires_s), w->expires_s));
-    if (w->has_null && w->erasure == ERASE_ROW)
-        BASE_TRY(model_row_put_deletion(&row, (struct model_deletion){w->ts - 1, w->now_s}));
     if (w->originals.len)
         BASE_TRY(model_row_put_originals(&row, w->originals));
     return finish_row(w, &row, MODEL_COLUMN_REGULAR, w->expires_s, record->exists,
@@ -447,8 +442,7 @@ static bool order_targets(struct writer *w)
 {
     const struct capi_load *load = w->load;
     const struct model_table *table = load->table;
-    bool has_omitted_target = false;
-    w->erasure = ERASE_ROW;
+    bool has_omitted_target = false, has_omitted_column = false;
     for (size_t i = 0, count = 0; i < table->column_count; i++) {
         const struct model_column *column = &table->columns[table->columns_by_id[i]];
         size_t at = load->key_count;
@@ -461,12 +455,11 @@ static bool order_targets(struct writer *w)
         has_omitted_target |= at < load->target_count && !is_in_frame;
         w->has_row_field |= is_in_frame && column->kind == MODEL_COLUMN_REGULAR;
         w->has_static_field |= is_in_frame && column->kind == MODEL_COLUMN_STATIC;
-        if (!is_in_frame && column->kind == MODEL_COLUMN_REGULAR)
-            w->erasure = ERASE_CELL;
+        has_omitted_column |= !is_in_frame && column->kind == MODEL_COLUMN_REGULAR;
     }
 
     return !load->rejects_duplicates && (!load->ttl || has_omitted_target || w->has_static_field ||
-                                         (w->erasure == ERASE_CELL && !load->writetime));
+                                         (has_omitted_column && !load->writetime));
 }
 
 static int prepare(struct writer *w)
@@ -488,11 +481,9 @@ static int prepare(struct writer *w)
 
     /* A NULL with a given time also erases values of that very time, and older ones that arrive
      * later. A change feed must report it as SQL's INSERT does. */
-    if (load->writetime || table->options.cdc)
-        w->erasure = ERASE_CELL;
-    else if (load->rejects_duplicates ? !load->has_statics : is_empty)
-        w->erasure = ERASE_NOTHING;
-    w->assumes_empty = w->erasure == ERASE_NOTHING && load->is_atomic && !load->rejects_duplicates;
+    w->writes_nulls = load->writetime || table->options.cdc ||
+                      (load->rejects_duplicates ? load->has_statics : !is_empty);
+    w->assumes_empty = !w->writes_nulls && load->is_atomic && !load->rejects_duplicates;
 
     node_random(w->random, sizeof w->random);
     if (load->is_atomic || load->rejects_duplicates)

@@ -311,7 +311,7 @@ const struct model_type *sqli_parse_type(struct sqli_parser *p, struct sql_decla
 static const char *const collation_names[MODEL_TYPE_LIST] = {MODEL_TYPE_SCALARS(X)};
 #undef X
 
-/* Durations are excluded because they have no meaningful order. */
+/* Durations are excluded because the store does not order them. Only SQLite uses theirs. */
 bool sql_has_collation(const struct model_type *type)
 {
     return model_type_is_scalar(type) && model_type_traits[type->kind]->sql == MODEL_SQL_TEXT &&
@@ -322,5 +322,7 @@ const char *sql_collation_name(const struct model_type *type)
 {
     if (model_sql_is_datetime_us(type))
         return "ringlet_microseconds";
-    return sql_has_collation(type) ? collation_names[type->kind] : "BINARY";
+    return sql_has_collation(type) || type->kind == MODEL_TYPE_DURATION
+               ? collation_names[type->kind]
+               : "BINARY";
 }

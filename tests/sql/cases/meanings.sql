@@ -28,6 +28,26 @@ DELETE FROM p WHERE NOT EXISTS (SELECT 1 FROM users WHERE id = user);
 WITH u AS (SELECT id FROM users) SELECT count(u.id) FROM p LEFT JOIN u ON u.id = p.user;
 CREATE VIEW orphans AS SELECT * FROM users WHERE id NOT IN (SELECT user FROM p);
 SELECT count(*) FROM orphans;
+CREATE VIEW ids AS SELECT id FROM users;
+DELETE FROM p WHERE NOT EXISTS (SELECT 1 FROM ids WHERE ids.id = p.user);
+CREATE TABLE upper AS SELECT id AS user FROM users;
+SELECT count(n) FROM p LEFT JOIN upper USING (user) WHERE upper.user IS NOT NULL;
+SELECT count(n) FROM upper LEFT JOIN p USING (user);
+SELECT count(n) FROM upper JOIN p USING (user);
+SELECT count(n) FROM upper NATURAL JOIN p;
+SELECT count(upper.user) FROM upper RIGHT JOIN p USING (user);
+SELECT count(upper.user) FROM upper NATURAL FULL JOIN p WHERE n = 1;
+SELECT count(*) FROM upper JOIN (SELECT user FROM p LIMIT 5) USING (user);
+SELECT count(*) FROM upper NATURAL JOIN (SELECT user FROM p LIMIT 5);
+CREATE VIRTUAL TABLE texts USING ringlet(k INT PRIMARY KEY, id TEXT);
+INSERT INTO texts SELECT 0, id FROM users;
+DELETE FROM texts WHERE id NOT IN (SELECT user FROM p);
+UPDATE texts SET id = lower(id);
+DELETE FROM texts WHERE id NOT IN (SELECT user FROM p);
+WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5000) INSERT INTO texts SELECT i, NULL FROM n;
+DELETE FROM texts WHERE id NOT IN (SELECT user FROM p);
+DELETE FROM texts WHERE id COLLATE ringlet_uuid NOT IN (SELECT user FROM p);
+SELECT count(*) FROM texts;
 -- These compare by type.
 DELETE FROM users WHERE id COLLATE ringlet_uuid NOT IN (SELECT user FROM p);
 DELETE FROM users WHERE NOT EXISTS (SELECT 1 FROM p WHERE users.id = p.user);
@@ -57,6 +77,12 @@ CREATE VIRTUAL TABLE lenient USING ringlet(k INT PRIMARY KEY, at DATETIME, table
 INSERT INTO lenient VALUES (1, '2026-11-23 10:00');
 CREATE TABLE copied AS SELECT at FROM lenient;
 SELECT at FROM copied WHERE at IN (SELECT at FROM lenient);
+-- Durations sort by their length.
+CREATE VIRTUAL TABLE spans USING ringlet(k INT PRIMARY KEY, d DURATION);
+INSERT INTO spans SELECT key, value FROM json_each('["10h", "9h", "1d", "24h", "25h", "-2d", "-3h", "1mo", "29d", "31d", "1y", "0s"]');
+SELECT group_concat(d, ' ') FROM (SELECT d FROM spans ORDER BY d);
+SELECT min(d), max(d), sum(d > '9h'), sum(d = '540m') FROM spans;
+SELECT d FROM spans WHERE d BETWEEN '2h' AND '600m' ORDER BY k;
 -- A subscript is no alias.
 SELECT m['a'] FROM c WHERE k = 1;
 SELECT c.l[0] FROM c WHERE k = 1;
