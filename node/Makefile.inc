@@ -130,7 +130,12 @@ libnode_la_SOURCES = \
 	node/core/timestamp_floors.c \
 	node/core/types.h \
 	node/core/versions.c \
+	node/conditional/commit.c \
+	node/conditional/commit.h \
+	node/conditional/dependencies.h \
 	node/conditional/preconditions.c \
+	node/conditional/range_deletions.c \
+	node/conditional/range_deletions.h \
 	node/conditional/read_values.c \
 	node/conditional/read_values.h \
 	node/conditional/state.h \

@@ -318,10 +318,9 @@ BASE_MUST int node_write(struct node_session *session, const struct model_table 
  * open transaction. `flags` is a set of enum node_write_flag. In a cluster, node_txn_apply()
  * returns CONFLICT unless all that the transaction has read in their partitions still holds.
  *
- * Over cassandra://, only a mutation that assigns a column which
- * node_txn_note_values() has noted is conditional: node_txn_apply() returns CONFLICT unless the row
- * still has all its noted values. Returns INVALID if the transaction would then have to write
- * several partitions, or if the noted values have exceeded their limit. */
+ * Over plain CQL, that holds for what the reader has noted (node/conditional/dependencies.h).
+ * Returns INVALID if one partition's conditions cannot protect the write, or if the noted values
+ * have exceeded their limit. */
 BASE_MUST int node_write_rows(struct node_session *session, const struct model_table *table,
                               const struct model_write *spec, unsigned flags, struct base_err *err);
 /* Returns how the protocol protects the next read of `table`, for which it may ask the session's

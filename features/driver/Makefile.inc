@@ -6,6 +6,7 @@ libdriver_la_SOURCES = \
 	features/driver/driver.h \
 	features/driver/driver_private.h \
 	features/driver/change_logs.c \
+	features/driver/clock.c \
 	features/driver/commands.c \
 	features/driver/connections.c \
 	features/driver/data_size.c \

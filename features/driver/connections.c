@@ -406,6 +406,7 @@ static int open_backend(struct node *node, struct base_err *err)
     node->foreign = f;
     f->node = node;
     f->location = node->location;
+    f->clock.own = node->clock;
     f->schema_host = DRIVER_NO_HOST;
     driver_cluster_init(&f->cluster);
     init_process_state(f);
@@ -443,6 +444,7 @@ static void close_backend(struct node *node)
     pthread_mutex_destroy(&f->pool.mutex);
     pthread_mutex_destroy(&f->events_mutex);
     explicit_bzero(f->password, sizeof f->password);
+    node->clock = f->clock.own;
     free(f);
     node->foreign = NULL;
 }

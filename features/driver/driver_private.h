@@ -37,6 +37,7 @@ struct driveri_statement {
     struct driveri_value_ref *value_refs;
     size_t count, cap;
     size_t condition_count; /* conditions in the WHERE clause */
+    size_t timestamp_at;    /* 1 + the index of the value of USING TIMESTAMP, or 0 */
     size_t group;           /* write.c sends the statements of one group together */
     /* Routing information, from the table and the partition that were appended last. */
     struct base_slice keyspace;
@@ -166,6 +167,23 @@ BASE_MUST int driveri_translate_mutations(struct model_schema *schema, struct ba
  * mutation, or 0 if its table is not in the schema. (data_size.c) */
 size_t driveri_data_size(const struct model_schema *schema, const struct model_mutation *m);
 
+/* The server's clock (clock.c). Its functions are thread-safe. */
+struct driveri_clock {
+    struct base_clock base; /* replaces the node's clock once it has `ops` */
+    struct base_clock *own; /* the node's former clock */
+    _Atomic int64_t low_us, high_us;
+    int64_t observed_us; /* the monotonic time of those bounds; under ddl_mutex */
+    _Atomic int64_t blind_us, conditional_us; /* no write of that kind was dated later */
+};
+struct driveri_client;
+/* Takes the time that the server has just reported in response to a request of `sent_ns`. The
+ * caller holds ddl_mutex. */
+void driveri_clock_observe(struct driveri_client *f, uint64_t sent_ns, int64_t server_ms);
+/* Sleeps until a write would be dated after those of the other kind that the client has made. */
+void driveri_await_clock(struct driveri_client *f, bool is_conditional);
+/* Call it when a blind write has got its timestamps, or a conditional write has ended. */
+void driveri_note_write(struct driveri_client *f, bool is_conditional);
+
 /* Connection pool (connections.c). */
 struct driveri_pooled { /* a connection to one node, used by one thread at a time */
     struct node_pool_entry pooled;
@@ -188,6 +206,7 @@ struct driveri_client {
     /* The cluster's ID if `relays` is set, and otherwise a hash of schema_version and truncated_at.
      * It is protected by ddl_mutex. */
     struct base_uuid version;
+    struct driveri_clock clock;
     char ticket[CQL_TICKET_LEN + 1]; /* of the latest login; under the mutex of `pool` */
 
     /* The members from here on belong to one process. A forked child zeroes them. */
@@ -364,10 +383,6 @@ BASE_MUST int driveri_run_on_any_host(struct driveri_client *f,
                                       const struct cql_query *query, const char *keyspace,
                                       bool is_idempotent, struct base_arena *arena,
                                       struct driver_reply *reply, struct base_err *err);
-/* Sleeps, for about 10 ms at most, until the wall clock has passed the millisecond of this node's
- * latest write timestamp. Call it before a lightweight transaction (LWT): the server timestamps an
- * LWT in whole milliseconds, and it must not be older than this node's last write. */
-void driveri_await_clock(const struct node *node);
 /* Maps the result of a write that was sent. Returns UNKNOWN if no response arrived, or if the first
  * connection broke (`lost`) and the retry returned UNAVAILABLE. Otherwise returns `rc`. */
 int driveri_write_outcome(int rc, bool lost, struct base_err *err);
@@ -462,6 +477,10 @@ struct driveri_select_limits driveri_get_select_limits(struct driveri_client *f)
  * lower limit, updates *limits and those of `f`, and returns true. */
 bool driveri_learn_guardrail(struct driveri_client *f, const char *text,
                              struct driveri_select_limits *limits);
+
+/* If the result of a read shows that a page of fewer rows may succeed, lowers *page_size and
+ * returns true. `reply` must be zeroed or come from an earlier attempt. */
+bool driveri_shrink_failed_page(int rc, const struct driver_reply *reply, int32_t *page_size);
 
 /* Converts the rows of a CQL result into a page (model/page/page.h). (rows.c) */
 struct driveri_page {

@@ -7,7 +7,6 @@
  *  3. Server errors are retried as driver_retry() specifies, on a node that is up.
  *     Retrying after a broken connection is up to the sender of the statement. */
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "base/assert_locked.h"
 #include "base/checksum.h"
@@ -17,7 +16,6 @@
 #include "node/client.h"
 
 #define PREPARED_MAX 2000
-#define CLOCK_WAITS_MAX 50 /* 10 ms; timestamps further ahead of the clock are not waited for */
 
 /* An entry in the cache of prepared statements. */
 struct driveri_prepared {
@@ -566,15 +564,6 @@ int driveri_execute_batch(struct driveri_client *f, const struct driveri_stateme
     }
 
     return driveri_write_outcome(rc, lost, err);
-}
-
-/* Lightweight transactions. */
-
-void driveri_await_clock(const struct node *node)
-{
-    int64_t last_ms = atomic_load(&node->shared_state->last_us) / 1000;
-    for (int i = 0; i < CLOCK_WAITS_MAX && node_wall_us() / 1000 <= last_ms; i++)
-        usleep(200);
 }
 
 /* Executes USE unless `keyspace` is empty or is already the connection's keyspace. */

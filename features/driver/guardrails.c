@@ -49,3 +49,16 @@ bool driveri_learn_guardrail(struct driveri_client *f, const char *text,
     pthread_mutex_unlock(&f->pool.mutex);
     return true;
 }
+
+/* A page can have too many bytes, or too many tombstones. Before version 5, the protocol does not
+ * tell the second from other failures of a replica. */
+bool driveri_shrink_failed_page(int rc, const struct driver_reply *reply, int32_t *page_size)
+{
+    const bool has_failed =
+        rc == BASE_E_TIMEOUT && reply->is_error && reply->error.code == CQL_ERROR_READ_FAILURE;
+    if (*page_size <= 1 || !(rc == BASE_E_LIMIT || has_failed))
+        return false;
+
+    *page_size = (*page_size + 7) / 8;
+    return true;
+}

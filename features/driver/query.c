@@ -107,6 +107,11 @@ static int run_statement(struct node_session *session, struct base_slice text,
             continue;
         }
 
+        if (is_read && driveri_shrink_failed_page(rc, reply, &query.options.page_size)) {
+            base_err_clear(&exec->err);
+            continue;
+        }
+
         if (rc != BASE_E_INVALID ||
             !driveri_learn_guardrail(node->foreign, exec->err.text, &limits) ||
             query.options.page_size <= (int32_t)limits.page_rows)
@@ -118,12 +123,16 @@ static int run_statement(struct node_session *session, struct base_slice text,
 int driveri_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
 {
     struct node *node = node_session_node(session);
-    struct driver_reply reply;
-    if (is_conditional(exec->prepared->statement))
-        driveri_await_clock(node);
+    struct driver_reply reply = {0};
+    const bool is_write = exec->prepared->kind != CQL_SELECT;
+    const bool has_conditions = is_write && is_conditional(exec->prepared->statement);
+    if (is_write)
+        driveri_await_clock(node->foreign, has_conditions);
     int rc = run_statement(session, text, exec, &reply);
+    if (is_write)
+        driveri_note_write(node->foreign, has_conditions);
     driveri_note_response(node->foreign);
-    if (exec->prepared->kind != CQL_SELECT)
+    if (is_write)
         rc = driveri_write_outcome(rc, false, &exec->err);
     if (rc == BASE_OK)
         rc = copy_result(&reply, exec);

@@ -29,6 +29,7 @@ struct foreign_pages {
     struct driveri_select_position select_position; /* position of the next SELECT */
     struct driveri_select_position latest_position; /* position of the latest SELECT */
     struct driveri_select_limits limits;
+    int32_t page_size_max;
     struct driveri_pooled *conn; /* connection with a pending page request, or NULL */
     bool has_received_page;      /* the first page has been received */
     bool reads_masked_column;
@@ -164,6 +165,7 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     for (size_t tries = 0; rc == BASE_E_CLOSED && tries <= p->foreign->location->endpoint_count;
          tries++) {
         base_arena_reset(&p->response_arena);
+        reply->is_error = false;
         rc =
             p->conn ? BASE_OK : driveri_send(p->foreign, &p->statement, &p->options, &p->conn, err);
         if (rc == BASE_OK)
@@ -181,8 +183,7 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
             tries = 0;
             continue;
         }
-        if (rc == BASE_E_LIMIT && p->options.page_size > 1) { /* large rows: use smaller pages */
-            p->options.page_size = (p->options.page_size + 7) / 8;
+        if (driveri_shrink_failed_page(rc, reply, &p->options.page_size)) {
             rc = BASE_E_CLOSED;
             tries = 0;
         }
@@ -202,6 +203,12 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
     if (rc == BASE_OK && reply->result.has_more &&
         base_buf_put_slice(&p->paging_state, reply->result.paging_state) != BASE_OK)
         rc = base_err_no_memory(err, "result page");
+
+    /* The rows that have made a page shrink may soon end. */
+    if (rc == BASE_OK && p->options.page_size < p->page_size_max)
+        p->options.page_size += 1 + (p->options.page_size - 1) / 4;
+    if (p->options.page_size > p->page_size_max)
+        p->options.page_size = p->page_size_max;
     if (rc == BASE_OK && p->has_received_page && p->paging_state.len)
         rc = request_page(&p->pages, err);
 
@@ -399,6 +406,7 @@ static int open_pages(struct node_session *session, const struct model_table *ta
     const unsigned page_rows = node_session_policy(session)->page_rows;
     if (page_rows && page_rows < (unsigned)p->options.page_size)
         p->options.page_size = (int32_t)page_rows;
+    p->page_size_max = p->options.page_size;
 
     BASE_TRY(driveri_find_candidates(p->foreign, table, &p->cmd, p->options, &p->arena, err));
     p->select_position = (struct driveri_select_position){

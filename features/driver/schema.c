@@ -309,21 +309,22 @@ static struct base_uuid uuid_of(const struct cql_value *cell)
     return id;
 }
 
-/* Reads the server's schema version, and its serialized map from table IDs to their last TRUNCATE,
- * which is allocated in `arena`. Returns INVALID if the server has another partitioner, whose rows
- * our token ranges would not cover. */
+/* Reads the server's schema version, its time or 0, and its serialized map from table IDs to their
+ * last TRUNCATE, which is allocated in `arena`. Returns INVALID if the server has another
+ * partitioner, whose rows our token ranges would not cover. */
 static int read_version(struct driveri_client *f, const struct node_session *session,
                         struct base_arena *arena, struct base_uuid *version,
-                        struct base_slice *truncations, struct base_err *err)
+                        struct base_slice *truncations, int64_t *time_ms, struct base_err *err)
 {
     struct driver_reply reply;
-    struct cql_value cells[3] = {0};
+    struct cql_value cells[4] = {0};
     const struct cql_query query =
-        make_query("SELECT schema_version, truncated_at, partitioner FROM system.local");
+        make_query("SELECT schema_version, truncated_at, partitioner, toUnixTimestamp(now()) "
+                   "FROM system.local");
     int rc = driveri_run_schema_check(f, &query, session, arena, &reply, err);
     struct base_reader rows = base_reader(reply.result.rows);
     const size_t count = reply.result.column_count;
-    if (rc == BASE_OK && !(count >= 2 && count <= 3 && cql_next_row(&rows, cells, count)))
+    if (rc == BASE_OK && !(count >= 2 && count <= 4 && cql_next_row(&rows, cells, count)))
         rc = base_err_set(err, BASE_E_CORRUPT, "the server did not report its schema version");
 
     const struct base_slice partitioner = cells[2].bytes;
@@ -334,6 +335,7 @@ static int read_version(struct driveri_client *f, const struct node_session *ses
 
     *version = uuid_of(&cells[0]);
     *truncations = cells[1].bytes;
+    *time_ms = cells[3].bytes.len == 8 ? (int64_t)base_get_be64(cells[3].bytes.data) : 0;
     return rc;
 }
 
@@ -426,7 +428,10 @@ static int describe_changed_schema(struct driveri_client *f, const struct node_s
 {
     struct base_uuid version;
     struct base_slice truncations;
-    BASE_TRY(read_version(f, session, arena, &version, &truncations, err));
+    int64_t time_ms;
+    const uint64_t sent_ns = base_clock_mono(f->node->clock).ns;
+    BASE_TRY(read_version(f, session, arena, &version, &truncations, &time_ms, err));
+    driveri_clock_observe(f, sent_ns, time_ms);
     *verified_ns = base_clock_mono(f->node->clock).ns;
 
     /* Apache Cassandra keeps its schema version at a TRUNCATE. */
@@ -530,7 +535,7 @@ static int check_agreement(struct driveri_client *f, const struct node_session *
     char name[64];
 
     struct base_slice truncations;
-    int rc = read_version(f, session, &arena, &version, &truncations, err);
+    int rc = read_version(f, session, &arena, &version, &truncations, &(int64_t){0}, err);
     const struct cql_query query =
         make_query("SELECT rpc_address, schema_version FROM system.peers");
     if (rc == BASE_OK)

@@ -20,7 +20,7 @@ void driveri_statement_reset(struct driveri_statement *s)
 {
     base_buf_reset(&s->text);
     base_buf_reset(&s->bytes);
-    s->count = s->condition_count = 0;
+    s->count = s->condition_count = s->timestamp_at = 0;
     s->has_token = false;
     s->counts = s->is_non_idempotent = false;
     s->rc = BASE_OK;

@@ -59,6 +59,14 @@ struct write_state {
  * full. */
 static struct driveri_statement *add_statement(struct write_state *w)
 {
+    if (w->conditions && w->count == DRIVERI_BATCH_STATEMENTS_MAX) {
+        (void)base_err_set(
+            w->err, BASE_E_LIMIT,
+            "a checked write is limited to %d rows of a partition; change fewer rows "
+            "at a time, or SELECT ringlet_batch('unlogged')",
+            DRIVERI_BATCH_STATEMENTS_MAX);
+        return NULL;
+    }
     if (w->logged && w->count == DRIVERI_BATCH_STATEMENTS_MAX) {
         (void)base_err_set(w->err, BASE_E_LIMIT,
                            "a batch is limited to %d rows; commit more often, or SELECT "
@@ -94,6 +102,13 @@ static int corrupt_mutation(const struct write_state *w)
     return base_err_set(w->err, BASE_E_CORRUPT, "write: malformed mutation");
 }
 
+static void put_timestamp(struct driveri_statement *s, int64_t ts)
+{
+    driveri_put_text(s, " USING TIMESTAMP ");
+    driveri_put_bigint(s, ts);
+    s->timestamp_at = s->count;
+}
+
 /* Deletions. */
 
 /* Appends the FROM and USING clauses of a DELETE. */
@@ -103,10 +118,8 @@ static void put_delete_source(const struct write_state *w, struct driveri_statem
     driveri_put_text(s, " FROM ");
     driveri_put_table(s, table);
     s->counts = model_table_has_counters(table);
-    if (!s->counts && !w->conditions) { /* the others take no client timestamp */
-        driveri_put_text(s, " USING TIMESTAMP ");
-        driveri_put_bigint(s, ts);
-    }
+    if (!s->counts && !w->conditions) /* the others take no client timestamp */
+        put_timestamp(s, ts);
 }
 
 /* Adds a DELETE for `range`, or for the whole partition if it is NULL. */
@@ -190,10 +203,8 @@ static bool waits_for_predecessor(const struct driveri_assignment *all, size_t i
 static void put_using(const struct write_state *w, struct driveri_statement *s, int64_t ts,
                       int32_t ttl)
 {
-    if (!w->conditions) { /* the server assigns the timestamp of a conditional write */
-        driveri_put_text(s, " USING TIMESTAMP ");
-        driveri_put_bigint(s, ts);
-    }
+    if (!w->conditions) /* the server assigns the timestamp of a conditional write */
+        put_timestamp(s, ts);
     driveri_put_text(s, w->conditions ? " USING TTL " : " AND TTL ");
     driveri_put_int(s, ttl);
 }
@@ -528,6 +539,41 @@ static int translate_conditional_row(struct write_state *w, const struct model_t
                                    : refuse_condition(w);
 }
 
+/* Adds an UPDATE that assigns nothing for each row before `ckey` that only has conditions, or for
+ * all remaining ones if `ckey` is NULL. */
+static int add_guards(struct write_state *w, const struct model_table *table,
+                      struct base_slice pkey, const struct base_slice *ckey)
+{
+    while (w->row_upto < w->condition_count &&
+           (!ckey || base_slice_compare(w->conditions[w->row_upto].ckey, *ckey) < 0)) {
+        const struct base_slice row = w->conditions[w->row_upto].ckey;
+        const enum model_column_kind kind = row.len ? MODEL_COLUMN_REGULAR : MODEL_COLUMN_STATIC;
+        size_t column = 0;
+        while (column < table->column_count && table->columns[column].kind != kind)
+            column++;
+        if (column == table->column_count)
+            return refuse_condition(w);
+
+        struct driveri_statement *s = add_statement(w);
+        if (!s)
+            return base_err_code(w->err);
+        driveri_put_text(s, "UPDATE ");
+        driveri_put_table(s, table);
+        driveri_put_text(s, " SET ");
+        for (size_t i = column + 1; table->has_checks && i < table->column_count; i++)
+            if (needs_unset(&table->columns[i], row, NULL, 0, 0, 0))
+                put_unset_assignment(s, &table->columns[i]);
+        driveri_put_name(s, table->columns[column].name);
+        driveri_put_text(s, " = ");
+        driveri_put_value_ref(s, unset);
+
+        BASE_TRY(put_key(w, s, table, pkey, row, (struct base_slice){0}));
+        select_conditions(w, row);
+        BASE_TRY(put_conditions(w, table, kind, s));
+    }
+    return BASE_OK;
+}
+
 static int translate_conditional(struct write_state *w, const struct model_table *table,
                                  struct model_mutation *m)
 {
@@ -536,11 +582,13 @@ static int translate_conditional(struct write_state *w, const struct model_table
         return refuse_condition(w);
     if (m->static_row.len)
         BASE_TRY(translate_conditional_row(w, table, m->pkey, ckey, m->static_row));
-    for (uint64_t i = 0; i < m->row_count; i++)
-        BASE_TRY(model_mutation_next_row(&m->rows, &ckey, &row)
-                     ? translate_conditional_row(w, table, m->pkey, ckey, row)
-                     : corrupt_mutation(w));
-    return w->row_upto < w->condition_count ? refuse_condition(w) : BASE_OK;
+    for (uint64_t i = 0; i < m->row_count; i++) {
+        if (!model_mutation_next_row(&m->rows, &ckey, &row))
+            return corrupt_mutation(w);
+        BASE_TRY(add_guards(w, table, m->pkey, &ckey));
+        BASE_TRY(translate_conditional_row(w, table, m->pkey, ckey, row));
+    }
+    return add_guards(w, table, m->pkey, NULL);
 }
 
 /* Adds the statements for one mutation, consuming its readers. It sends nothing. */
@@ -575,6 +623,37 @@ static int translate_mutation(struct write_state *w, struct model_mutation *m)
 }
 
 /* Sending. */
+
+static int compare_timestamps(const void *left, const void *right)
+{
+    const int64_t a = (int64_t)base_get_be64(*(uint8_t *const *)left);
+    const int64_t b = (int64_t)base_get_be64(*(uint8_t *const *)right);
+    return (a > b) - (a < b);
+}
+
+/* Replaces the statements' timestamps by current ones in the same order. An earlier time would lose
+ * to whatever was committed while the transaction was open. */
+static int redate(struct write_state *w)
+{
+    uint8_t **all = calloc(w->count + 1, sizeof *all);
+    size_t count = 0;
+    if (!all)
+        return base_err_no_memory(w->err, "write");
+    for (const struct driveri_statement *s = w->statements; s < w->statements + w->count; s++)
+        if (s->timestamp_at)
+            all[count++] = s->bytes.data + s->value_refs[s->timestamp_at - 1].at;
+    qsort(all, count, sizeof *all, compare_timestamps);
+
+    driveri_await_clock(w->foreign, false);
+    for (uint64_t i = 0, old = 0, now = 0; i < count; i++) {
+        if (i == 0 || base_get_be64(all[i]) != old)
+            now = (uint64_t)node_timestamp(w->foreign->node);
+        old = base_get_be64(all[i]);
+        base_put_be64(all[i], now);
+    }
+    free(all);
+    return BASE_OK;
+}
 
 static struct driveri_request_options options_of(const struct write_state *w)
 {
@@ -722,7 +801,6 @@ static int send_conditional(struct write_state *w)
     const struct driveri_request_options options = options_of(w);
     struct driver_reply reply = {0};
     struct driveri_pooled *conn;
-    driveri_await_clock(node_session_node(w->session));
     if (w->count > 1)
         return send_batch(w, 0, w->count, true);
     int rc = driveri_send(w->foreign, w->statements, &options, &conn, w->err);
@@ -855,12 +933,22 @@ int driveri_write(struct node_session *session, const struct node_write_request 
      * It repeats a write that has failed, and need not learn which part was stored. */
     const bool is_pipelined =
         write->table && model_is_database_table(write->table->name) && w.count <= PIPELINED_MAX;
+    if (rc == BASE_OK && !w.conditions && write->order.flags & NODEI_ORDER_BY_CLOCK &&
+        !write->order.given.len)
+        rc = redate(&w);
+    if (w.conditions)
+        driveri_await_clock(w.foreign, true);
+    else
+        driveri_note_write(w.foreign, false);
+
     if (rc == BASE_OK && w.conditions)
         rc = send_conditional(&w);
     else if (rc == BASE_OK && w.count && (spec->logged || is_pipelined))
         rc = send_batch(&w, 0, w.count, spec->logged);
     else if (rc == BASE_OK)
         rc = send_by_partition(&w);
+    if (w.conditions)
+        driveri_note_write(w.foreign, true);
 
     free_write_state(&w);
     if (rc != BASE_OK)

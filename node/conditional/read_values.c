@@ -2,8 +2,8 @@
  *
  * Invariants:
  *  1. A column keeps the value of its first read, and has none that the transaction wrote itself.
- *  2. Beyond SIZE_BYTES_MAX only the IDs of the columns are kept. An assignment to such a column
- *     fails, unless its value was noted in time. */
+ *  2. Beyond SIZE_BYTES_MAX only the IDs of the columns are kept. A write that may depend on such a
+ *     column fails, unless its value was noted in time. */
 #include "node/conditional/read_values.h"
 
 #include "base/checksum.h"
@@ -13,6 +13,7 @@
 #include "model/row/read.h"
 #include "node/buffer/buffer.h"
 #include "node/client.h"
+#include "node/conditional/dependencies.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
 
@@ -31,8 +32,11 @@ struct noted_row {
     struct noted_value *values;
     uint32_t next_column_id; /* of the table, when the row was first read */
     bool exists;             /* the committed row was seen */
-    uint32_t live_column;    /* a column in which it had a value, or 0 */
-    uint64_t list_number;    /* of the last list of conditions that included it */
+    bool is_absent;          /* it was looked up in vain, and `values` has nothing */
+    bool is_guard;
+    struct noted_row *next_guard; /* the static row begins the list of its partition's guards */
+    uint32_t live_column;         /* a column in which it had a value, or 0 */
+    uint64_t list_number;         /* of the last list of conditions that included it */
 };
 
 struct unnoted_column {
@@ -41,12 +45,22 @@ struct unnoted_column {
     uint32_t column;
 };
 
+/* A table that a guard has scanned. */
+struct scanned_table {
+    struct scanned_table *next;
+    struct base_uuid table_id;
+    bool is_searched_again; /* so that the rows of a write may be ones that the scan has missed */
+};
+
 struct nodei_read_values {
     struct base_arena arena;
     size_t size_bytes;
     struct base_hash_table rows; /* of struct noted_row, in `arena` */
     struct unnoted_column *unnoted;
     uint64_t list_number;
+    struct scanned_table *scanned;
+    size_t guarded_count; /* of the partitions that have guards */
+    bool has_range_guard; /* a guard has read rows of a partition without naming each */
 };
 
 /* Returns true if the encoded row determines the whole value of the column. */
@@ -197,6 +211,37 @@ static int add_value(struct nodei_read_values *all, struct noted_row *row,
     return BASE_OK;
 }
 
+/* Notes that the committed row was seen as `live`. */
+static void note_existence(struct noted_row *row, const struct model_live_row *live)
+{
+    row->exists = !row->is_absent;
+    row->live_column = row->live_column ? row->live_column : find_live_column(live->row);
+}
+
+/* Sets *own to what the transaction has written to a row, or to the static row if `ckey` is
+ * empty. */
+static int find_own_write_to(struct node_session *session, const struct model_table *table,
+                             struct base_slice pkey, struct base_slice ckey, uint32_t column,
+                             struct nodei_own_write *own, struct base_err *err)
+{
+    const struct model_range range = {ckey, ckey};
+    struct model_read cmd = MODEL_READ_INIT;
+    cmd.table_id = table->id;
+    cmd.pkey = pkey;
+    cmd.slices = (struct model_slices){&range, ckey.len > 0};
+    return nodei_find_own_write(session, &cmd, column, own, err);
+}
+
+/* Returns the noted row, which may be new, or NULL if memory runs out. */
+static struct noted_row *get_row(struct nodei_read_values *all, const struct model_table *table,
+                                 struct base_slice pkey, struct base_slice ckey)
+{
+    struct noted_row *row = find_row(all, table->id, pkey, ckey);
+    if (!row && (row = add_row(all, table->id, pkey, ckey)))
+        row->next_column_id = table->next_column_id;
+    return row;
+}
+
 /* Notes one column of `live`, or only the existence of the row if `column` is NULL. */
 static int note_column(struct node_session *session, const struct nodei_txn *txn,
                        const struct model_table *table, const struct model_live_row *live,
@@ -215,26 +260,30 @@ static int note_column(struct node_session *session, const struct nodei_txn *txn
     if (has_value(row, id))
         return BASE_OK;
 
-    const struct model_range range = {ckey, ckey};
     struct nodei_own_write own = {0};
-    struct model_read cmd = MODEL_READ_INIT;
-    cmd.table_id = table->id;
-    cmd.pkey = live->pkey;
-    cmd.slices = (struct model_slices){&range, is_static ? 0 : 1};
     if (txn)
-        BASE_TRY(nodei_find_own_write(session, &cmd, id, &own, err));
+        BASE_TRY(find_own_write_to(session, table, live->pkey, ckey, id, &own, err));
     if (own.has_column)
         return BASE_OK;
 
-    if (!row && !(row = add_row(all, table->id, live->pkey, ckey)))
+    if (!(row = get_row(all, table, live->pkey, ckey)))
         return base_err_no_memory(err, "read");
-    if (!row->next_column_id)
-        row->next_column_id = table->next_column_id;
-    if (!is_static && !own.has_row && live->row.len) {
-        row->exists = true;
-        row->live_column = row->live_column ? row->live_column : find_live_column(live->row);
-    }
-    return column ? add_value(all, row, column, live, err) : BASE_OK;
+    if (!is_static && !own.has_row && live->row.len)
+        note_existence(row, live);
+    return column && !row->is_absent ? add_value(all, row, column, live, err) : BASE_OK;
+}
+
+static int begin_noting(struct node_session *session, struct base_err *err)
+{
+    struct nodei_read_values *all = session->conditional.values;
+    if (all)
+        return BASE_OK;
+    if (!(all = session->conditional.values = calloc(1, sizeof *all)))
+        return base_err_no_memory(err, "read");
+
+    base_arena_init(&all->arena);
+    all->rows.arena = &all->arena;
+    return BASE_OK;
 }
 
 int nodei_note_values(struct node_session *session, const struct nodei_txn *txn,
@@ -243,12 +292,7 @@ int nodei_note_values(struct node_session *session, const struct nodei_txn *txn,
 {
     if (column && column->kind != MODEL_COLUMN_REGULAR && column->kind != MODEL_COLUMN_STATIC)
         return BASE_OK;
-    if (!session->conditional.values) {
-        if (!(session->conditional.values = calloc(1, sizeof *session->conditional.values)))
-            return base_err_no_memory(err, "read");
-        base_arena_init(&session->conditional.values->arena);
-        session->conditional.values->rows.arena = &session->conditional.values->arena;
-    }
+    BASE_TRY(begin_noting(session, err));
     BASE_TRY(note_column(session, txn, table, row, column, err));
     for (size_t i = table->partition_key_count + table->clustering_count;
          !column && i < table->column_count; i++)
@@ -261,6 +305,82 @@ int node_txn_note_values(struct node_session *session, const struct model_table 
                          struct base_err *err)
 {
     return nodei_note_values(session, &session->txn, table, row, column, err);
+}
+
+static int add_guard(struct nodei_read_values *all, const struct model_table *table,
+                     struct noted_row *row, struct base_err *err)
+{
+    struct noted_row *head = get_row(all, table, row->pkey, (struct base_slice){0});
+    if (!head)
+        return base_err_no_memory(err, "read");
+    if (row->is_guard)
+        return BASE_OK;
+
+    all->guarded_count += !head->next_guard;
+    row->is_guard = true;
+    row->next_guard = head->next_guard;
+    head->next_guard = row;
+    return BASE_OK;
+}
+
+int node_txn_guard_by_row(struct node_session *session, const struct model_table *table,
+                          struct base_slice pkey, struct base_slice ckey, struct base_err *err)
+{
+    struct noted_row *row = find_row(session->conditional.values, table->id, pkey, ckey);
+    return row && row->values ? add_guard(session->conditional.values, table, row, err) : BASE_OK;
+}
+
+int node_txn_note_lookup(struct node_session *session, const struct model_table *table,
+                         const struct model_live_row *live, bool is_guard, struct base_err *err)
+{
+    struct nodei_own_write own;
+    BASE_TRY(begin_noting(session, err));
+    struct nodei_read_values *all = session->conditional.values;
+    if (all->size_bytes > SIZE_BYTES_MAX) {
+        all->has_range_guard |= is_guard;
+        return BASE_OK;
+    }
+
+    BASE_TRY(find_own_write_to(session, table, live->pkey, live->ckey, 0, &own, err));
+    if (own.has_row)
+        return BASE_OK;
+
+    struct noted_row *row = get_row(all, table, live->pkey, live->ckey);
+    if (!row)
+        return base_err_no_memory(err, "read");
+    if (live->row.len)
+        note_existence(row, live);
+    else
+        row->is_absent = !row->exists && !row->values;
+    return is_guard ? add_guard(all, table, row, err) : BASE_OK;
+}
+
+static struct scanned_table *find_scanned(const struct nodei_read_values *all,
+                                          struct base_uuid table_id)
+{
+    struct scanned_table *at = all->scanned;
+    while (at && !base_uuid_equal(at->table_id, table_id))
+        at = at->next;
+    return at;
+}
+
+int node_txn_note_search(struct node_session *session, struct base_uuid table_id, bool is_guard,
+                         bool is_by_partition, struct base_err *err)
+{
+    BASE_TRY(begin_noting(session, err));
+    struct nodei_read_values *all = session->conditional.values;
+    struct scanned_table *scanned = find_scanned(all, table_id);
+    all->has_range_guard |= is_guard && is_by_partition;
+    if (scanned)
+        scanned->is_searched_again = true;
+    if (scanned || !is_guard || is_by_partition)
+        return BASE_OK;
+
+    if (!(scanned = base_arena_alloc(&all->arena, sizeof *scanned)))
+        return base_err_no_memory(err, "read");
+    *scanned = (struct scanned_table){all->scanned, table_id, .is_searched_again = false};
+    all->scanned = scanned;
+    return BASE_OK;
 }
 
 bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id)
@@ -313,33 +433,54 @@ static int report_overflow(struct base_err *err)
                         SIZE_BYTES_MAX >> 20);
 }
 
+/* Sets *is_computed if the part assigns a noted column. */
+static int test_assignments(const struct nodei_read_values *all, struct base_uuid table_id,
+                            const struct part *part, bool *is_computed, struct base_err *err)
+{
+    struct model_row row;
+    struct model_cell cell;
+    if (!part->written.len || !model_row_decode(part->written, &row))
+        return BASE_OK;
+
+    /* INSERT OR REPLACE also assigns the columns for which it has no cell. */
+    *is_computed |= row.flags & MODEL_ROW_LIVENESS && row.flags & MODEL_ROW_DELETION &&
+                    part->noted && part->noted->values;
+    for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;) {
+        if (has_value(part->noted, cell.column))
+            *is_computed = true;
+        else if (is_unnoted(all, table_id, cell.column))
+            return report_overflow(err);
+    }
+    return BASE_OK;
+}
+
 int nodei_test_dependence(struct node_session *session, const struct model_mutation *m,
-                          bool is_whole, bool *depends, struct base_err *err)
+                          unsigned flags, struct nodei_dependence *out, struct base_err *err)
 {
     const struct nodei_read_values *all = session->conditional.values;
     struct part parts[PART_COUNT];
+    *out = (struct nodei_dependence){0};
+    if (!all)
+        return BASE_OK;
+
     split_mutation(all, m, parts);
-    const struct noted_row *whole = is_whole ? parts[ROW_PART].noted : NULL;
-    *depends = whole && (whole->values || whole->exists);
+    const struct noted_row *row = parts[ROW_PART].noted;
+    const struct noted_row *head = find_row(all, m->table_id, m->pkey, (struct base_slice){0});
+    const struct scanned_table *scanned = find_scanned(all, m->table_id);
+    const bool has_guards = head && head->next_guard;
+    *out = (struct nodei_dependence){
+        .has_values =
+            has_guards || (head && head->values) || (row && (row->values || row->is_absent)),
+        .is_computed = flags & NODE_WRITE_WHOLE_ROW && row && (row->values || row->exists),
+        .is_unprotected = all->has_range_guard || all->guarded_count > has_guards ||
+                          (flags & NODE_WRITE_FOUND_ROW && scanned && scanned->is_searched_again)};
 
-    if (all && is_whole && is_unnoted(all, m->table_id, 0))
-        return report_overflow(err);
-
-    for (size_t i = 0; all && i < PART_COUNT; i++) {
-        struct model_row row;
-        struct model_cell cell;
-        if (!parts[i].written.len || !model_row_decode(parts[i].written, &row))
-            continue;
-        /* INSERT OR REPLACE also assigns the columns for which it has no cell. */
-        *depends |= row.flags & MODEL_ROW_LIVENESS && row.flags & MODEL_ROW_DELETION &&
-                    parts[i].noted && parts[i].noted->values;
-        for (struct model_cells it = model_cells_begin(&row); model_cells_next(&it, &cell) > 0;) {
-            if (has_value(parts[i].noted, cell.column))
-                *depends = true;
-            else if (is_unnoted(all, m->table_id, cell.column))
-                return report_overflow(err);
-        }
-    }
+    for (const struct unnoted_column *at = all->unnoted; at; at = at->next)
+        if (flags & NODE_WRITE_FOUND_ROW && base_uuid_equal(at->table_id, m->table_id) &&
+            !has_value(row, at->column) && !has_value(head, at->column))
+            return report_overflow(err);
+    for (size_t i = 0; i < PART_COUNT; i++)
+        BASE_TRY(test_assignments(all, m->table_id, &parts[i], &out->is_computed, err));
     return BASE_OK;
 }
 
@@ -360,6 +501,11 @@ static int put_row_conditions(const struct noted_row *row, struct base_buf *out,
 {
     bool needs_existence = row->exists;
     int rc = BASE_OK;
+    if (row->is_absent) {
+        ++*count;
+        return model_condition_put_row(out, MODEL_CONDITION_NOT_EXISTS, row->ckey);
+    }
+
     for (const struct noted_value *at = row->values; rc == BASE_OK && at; at = at->next, ++*count) {
         rc = put_condition(row, at->column, MODEL_CONDITION_EQ, at->operand, out);
         needs_existence &= at->operand.is_null;
@@ -374,20 +520,40 @@ static int put_row_conditions(const struct noted_row *row, struct base_buf *out,
     return model_condition_put_row(out, MODEL_CONDITION_EXISTS, row->ckey);
 }
 
-int nodei_put_noted_conditions(struct node_session *session, const struct model_table *table,
-                               const struct model_mutation *m, struct base_buf *out, size_t *count)
+static int put_new_conditions(const struct nodei_read_values *all, const struct model_table *table,
+                              struct noted_row *row, struct base_buf *out, size_t *count)
 {
-    struct part parts[PART_COUNT];
-    split_mutation(session->conditional.values, m, parts);
-    for (size_t i = 0; i < PART_COUNT; i++) {
-        struct noted_row *row = parts[i].noted;
-        if (!row || row->list_number == session->conditional.values->list_number)
-            continue;
-        if (row->next_column_id != table->next_column_id)
-            return BASE_E_CONDITION;
-        row->list_number = session->conditional.values->list_number;
-        BASE_TRY(put_row_conditions(row, out, count));
-    }
+    if (row->list_number == all->list_number)
+        return BASE_OK;
+    if (row->next_column_id != table->next_column_id)
+        return BASE_E_CONDITION;
+
+    row->list_number = all->list_number;
+    return put_row_conditions(row, out, count);
+}
+
+int nodei_put_noted_conditions(struct node_session *session, const struct model_table *table,
+                               const struct model_mutation *m, struct base_slice ckey,
+                               bool is_found, struct base_buf *out, size_t *count)
+{
+    const struct nodei_read_values *all = session->conditional.values;
+    struct noted_row *row = ckey.len ? find_row(all, m->table_id, m->pkey, ckey) : NULL;
+    if (row)
+        BASE_TRY(put_new_conditions(all, table, row, out, count));
+    if (!is_found || (row && (row->exists || row->is_absent)))
+        return BASE_OK;
+
+    ++*count;
+    return model_condition_put_row(out, MODEL_CONDITION_EXISTS, ckey);
+}
+
+int nodei_put_guards(struct node_session *session, const struct model_table *table,
+                     const struct model_mutation *m, struct base_buf *out, size_t *count)
+{
+    const struct nodei_read_values *all = session->conditional.values;
+    for (struct noted_row *row = find_row(all, m->table_id, m->pkey, (struct base_slice){0}); row;
+         row = row->next_guard)
+        BASE_TRY(put_new_conditions(all, table, row, out, count));
     return BASE_OK;
 }
 
@@ -401,7 +567,7 @@ void nodei_forget_written_values(struct node_session *session, struct base_slice
         for (size_t i = 0; i < PART_COUNT; i++)
             if (parts[i].noted) {
                 parts[i].noted->values = NULL;
-                parts[i].noted->exists = false;
+                parts[i].noted->exists = parts[i].noted->is_absent = false;
                 parts[i].noted->live_column = 0;
             }
     }

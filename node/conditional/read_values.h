@@ -24,19 +24,30 @@ BASE_MUST int nodei_find_own_write(struct node_session *session, const struct mo
                                    uint32_t column, struct nodei_own_write *out,
                                    struct base_err *err);
 
-/* Sets *depends if `m` assigns a column that is noted for the same row. With `is_whole`, any noted
- * column of its row counts. Returns INVALID if such a value was read but did not fit. */
+/* What a mutation of one row depends on. */
+struct nodei_dependence {
+    bool has_values;  /* its row or its static row is noted, or a guard in its partition */
+    bool is_computed; /* it assigns a noted column */
+    /* It follows a guard that no condition in its partition can protect. */
+    bool is_unprotected;
+};
+/* Fills *out. `flags` are those of node_write_rows() that apply to `m`. Returns INVALID if a value
+ * on which `m` may depend was read but did not fit. */
 BASE_MUST int nodei_test_dependence(struct node_session *session, const struct model_mutation *m,
-                                    bool is_whole, bool *depends, struct base_err *err);
+                                    unsigned flags, struct nodei_dependence *out,
+                                    struct base_err *err);
 /* Starts a list of conditions, in which the next function includes each row only once. */
 void nodei_begin_conditions(struct node_session *session);
-/* Appends the conditions (model/row/condition.h) that the rows of `m` are as noted, and adds their
- * number to *count. Returns NOMEM, LIMIT, or CONDITION if `table` has gained a column since, whose
- * value the write could erase. */
+/* Appends the conditions (model/row/condition.h) that the row `ckey` of the partition of `m` is as
+ * noted, and exists if `is_found` is set. Adds their number to *count. Returns NOMEM, LIMIT, or
+ * CONDITION if `table` has gained a column since, whose value the write could erase. */
 BASE_MUST int nodei_put_noted_conditions(struct node_session *session,
                                          const struct model_table *table,
-                                         const struct model_mutation *m, struct base_buf *out,
-                                         size_t *count);
+                                         const struct model_mutation *m, struct base_slice ckey,
+                                         bool is_found, struct base_buf *out, size_t *count);
+/* Does the same for the static row and the guards of that partition. */
+BASE_MUST int nodei_put_guards(struct node_session *session, const struct model_table *table,
+                               const struct model_mutation *m, struct base_buf *out, size_t *count);
 /* Returns true if a row of the table is noted. */
 bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id);
 /* Forgets the rows of mutations that are committed before the transaction ends. */

@@ -63,8 +63,10 @@ int nodei_try_insert_alone(struct node_session *session, const struct node_write
         return BASE_OK;
 
     /* IF NOT EXISTS would not check what else the transaction has read. */
+    struct nodei_dependence noted;
+    BASE_TRY(nodei_test_dependence(session, &target->mutation, 0, &noted, err));
     if (nodei_has_recorded(session, write->table->id, target->mutation.pkey) ||
-        nodei_has_other_reads(session, write->table->id))
+        nodei_has_other_reads(session, write->table->id) || noted.has_values)
         return BASE_OK;
 
     struct model_write spec = *write->spec;

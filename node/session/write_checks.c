@@ -18,6 +18,7 @@
 #include "node/checked/read_record.h"
 #include "node/checked/read_validation.h"
 #include "node/client.h"
+#include "node/conditional/range_deletions.h"
 #include "node/core/core.h"
 #include "node/session/session.h"
 
@@ -300,10 +301,10 @@ int nodei_check_buffered_writes(struct node_session *session, const struct model
     BASE_TRY(check_partition_count(session, &tally, err));
     if (checks->cluster_size_max && len > checks->cluster_size_max)
         return nodei_report_cluster_size_exceeded(checks->cluster_size_max, err);
-    /* Unlogged writes and conditional inserts (node/conditional/preconditions.c) are not sent as
-     * one batch. */
+    /* Unlogged writes, conditional ones and large deletions (node/conditional/) are not sent as
+     * they are in one batch. */
     if (backend->check_batch && !node_session_is_batch_unlogged(session) &&
-        !tally.precondition_count)
+        !tally.precondition_count && !nodei_may_delete_ranges(session))
         BASE_TRY(backend->check_batch(session, &tally, err));
     tally.len = len;
     session->txn.tally = tally;

@@ -69,6 +69,7 @@ script_tests += \
 	tests/proc/reopen_test \
 	tests/proc/restrictions_test \
 	tests/proc/rights_test \
+	tests/proc/plain_cql_test \
 	tests/proc/same_sql_test \
 	tests/proc/secure_cluster_test \
 	tests/proc/setup_test \

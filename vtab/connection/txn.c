@@ -29,6 +29,7 @@
 
 #include "base/consistency.h"
 #include "model/schema/legacy.h"
+#include "node/conditional/dependencies.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
 #include "vtab/connection/mixed.h"
@@ -779,6 +780,20 @@ static int commit_site(struct vtabi_site *site, struct base_err *err)
     return order_commits(site, err);
 }
 
+/* Returns true if a statement outside BEGIN is to run again, because plain CQL could not keep a
+ * rival from its rows. SQLite has rolled it back by then, and it has neither returned nor stored a
+ * row. */
+static bool await_rerun(struct vtabi_table *table, int rc)
+{
+    struct vtabi_site *site = table->site;
+    if (BASE_LIKELY(rc != BASE_E_CONFLICT) || !node_is_cql_only(site->node) || site->has_cql_write)
+        return false;
+
+    const struct vtabi_write_facts facts = vtabi_table_classify_write(table);
+    return facts.is_direct && !facts.has_results &&
+           node_txn_await_rerun(site->session, table->rerun_count);
+}
+
 int vtabi_txn_sync(sqlite3_vtab *vtab)
 {
     struct vtabi_table *table = (struct vtabi_table *)vtab;
@@ -803,6 +818,9 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
     const int rc = commit_site(site, &err);
+    table->rerun_count = await_rerun(table, rc) ? table->rerun_count + 1 : 0;
+    if (table->rerun_count)
+        return SQLITE_SCHEMA;
     if (rc == BASE_E_CONDITION && site->defers_inserts && table->wrote) {
         (void)vtabi_report_status(vtab, vtabi_report_duplicate_key(table, &err), &err);
         return SQLITE_CONSTRAINT_PRIMARYKEY;

@@ -19,6 +19,15 @@ static int get_ttl_or_writetime(struct cursor *c, bool want_ttl, struct model_sq
     if (!model_row_get_times(live->ckey.len ? live->row : live->static_row, &expires_s,
                              &writetime_us))
         return base_err_set(err, BASE_E_CORRUPT, "%s: corrupt row", c->table->name);
+
+    /* An UPDATE may fetch a column that it does not use, and checks the expiry itself. */
+    if (want_ttl && expires_s == MODEL_EXPIRY_UNKNOWN && c->role != VTABI_UPDATED &&
+        node_is_cql_only(c->site->node) && !model_table_has_counters(c->binding->table))
+        return base_err_set(err, BASE_E_INVALID,
+                            "%s.ttl: CQL does not report when a row without values expires; omit "
+                            "ttl for such rows, or give the table a column that is never NULL",
+                            c->table->name);
+
     if (c->cmd.prefers_own_writes && writetime_us >= MODEL_OWN_WRITE_SHIFT_US)
         writetime_us -= MODEL_OWN_WRITE_SHIFT_US;
     /* A visible row has at least one second left. Assigning 0 would make it permanent. */

@@ -10,7 +10,7 @@
 static void choose_columns(struct cursor *c)
 {
     uint64_t used = c->plan.columns_used;
-    if (c->plan.times || used == UINT64_MAX || model_table_has_counters(c->binding->table))
+    if (c->cmd.times || used == UINT64_MAX || model_table_has_counters(c->binding->table))
         return;
     if (used != c->row.projection.columns_used)
         vtabi_row_set_projection(&c->row, used);
@@ -26,6 +26,9 @@ void vtabi_command_prepare(struct cursor *c)
     c->cmd.epoch = c->binding->schema->epoch;
     c->cmd.times = c->plan.times;
     c->cmd.slices = model_slices_all;
+    c->role = VTABI_GUARD;
+    if (node_is_cql_only(c->site->node))
+        vtabi_cursor_choose_role(c);
     choose_columns(c);
     vtabi_request_prepare(&c->request, c->table, c->binding, &c->plan);
 }
@@ -62,6 +65,8 @@ void vtabi_command_reset(struct cursor *c)
     route->notes_values = protection == NODE_PROTECT_VALUES;
     route->is_remote = node_max_concurrent_reads(c->site->session) > 1;
     c->indexed_list = NULL;
+    if (c->role == VTABI_DELETED && !c->execution.began_us)
+        c->execution.began_us = node_timestamp(c->site->node);
 
     c->cmd.reversed = c->plan.reversed;
     c->cmd.filters = NULL;

@@ -265,6 +265,8 @@ static inline void end_execution(struct cursor *c)
     vtabi_usage_end(&e->usage, c->table, e->outline, &get_history(c)->quiet_until_ns);
 
     e->filter_calls = 0;
+    e->began_us = 0;
+    e->is_noted = false;
     c->outcomes.has_any = c->outcomes.has_hit = c->outcomes.is_miss_unconfirmed = false;
 }
 

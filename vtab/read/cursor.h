@@ -22,7 +22,7 @@ struct part_read {
     struct model_range row_range; /* ROW_KEYS: the range that selects the row */
     struct model_filter equality; /* INDEX_VALUES: selects one value of c->indexed_list */
     bool is_unread;               /* nothing has been fetched from it yet */
-    size_t passed_count; /* of the slices that vtabi_cursor_note_absences() has dealt with */
+    size_t passed_count;          /* of the slices that vtabi_cursor_note_row() has dealt with */
 };
 
 /* A way to produce the rows of a plan. cursor.c has the table of them. A reader takes the rows from
@@ -87,6 +87,8 @@ struct vtabi_outcomes {
 struct vtabi_execution {
     uint64_t opened_at; /* host->filter_count at xOpen */
     uint64_t filter_calls;
+    int64_t began_us; /* a timestamp from before its first read, if its role is VTABI_DELETED */
+    bool is_noted;    /* by node_txn_note_search() */
     struct node_snapshot_hold hold; /* on the session of the cursor's site, if that is set */
     struct node_trail *trail;       /* see node_read_open_with_trail(); may be NULL */
     uint64_t ranked_at; /* when a ranking last finished a read (node_get_read_clock()) */
@@ -130,6 +132,8 @@ struct cursor {
     struct vtabi_preparation prepared;
     struct vtabi_plan plan;
     struct model_read cmd; /* the read command that all parts share */
+    /* Whether it finds the rows of an UPDATE or a DELETE (node/conditional/dependencies.h). */
+    enum { VTABI_GUARD, VTABI_UPDATED, VTABI_DELETED } role;
     struct vtabi_request request;
     struct vtabi_filters *filters; /* NULL until a plan has some */
 
@@ -267,9 +271,11 @@ struct vtabi_output *vtabi_outputs_new(const struct vtabi_table *table);
 /* Tells the session that a write to a cluster may depend on this user column of the current row.
  * Returns an error of node_txn_note_values(). */
 BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
-/* Notes the rows that `part` has looked up and skipped before `live`, its next row or its end.
- * An INSERT of such a row is then checked like an UPDATE. Returns the same errors. */
-BASE_MUST int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
-                                         const struct model_live_row *live, struct base_err *err);
+/* Sets c->role, and what c->cmd needs for it. Only plain CQL has another role than VTABI_GUARD. */
+void vtabi_cursor_choose_role(struct cursor *c);
+/* Tells the session what `live`, the next row of `part` or its end, shows of the rows that exist.
+ * Returns the same errors. */
+BASE_MUST int vtabi_cursor_note_row(struct cursor *c, struct part_read *part, bool is_first,
+                                    const struct model_live_row *live, struct base_err *err);
 
 #endif

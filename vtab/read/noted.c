@@ -1,50 +1,110 @@
 /* Tells the session what a cursor has read from a cluster, so that it can check the writes that
- * depend on it (docs/design/transactions.md#plain-cql). Only cassandra:// needs this. */
+ * depend on it (docs/design/transactions.md#plain-cql). Only plain CQL needs this. */
 #include "vtab/read/cursor.h"
 
 #include "model/type/key.h"
+#include "node/conditional/dependencies.h"
 
-/* Notes the columns of `kind` that the statement uses as NULL in an absent row. */
-static int note_nulls(struct cursor *c, const struct model_live_row *row,
-                      enum model_column_kind kind, struct base_err *err)
+/* Returns true if the cursor finds the rows of an UPDATE or a DELETE. SQLite opens that cursor
+ * before those of subqueries. */
+static bool is_target(const struct cursor *c)
+{
+    const struct vtabi_write_facts facts = vtabi_table_classify_write(c->table);
+    if (!c->table->joined || !facts.may_be_target || facts.is_insert)
+        return false;
+
+    for (const struct cursor *o = c->next_open; o; o = o->next_open)
+        if (o->table == c->table &&
+            (!o->execution.filter_calls || o->plan.statement_number == c->plan.statement_number))
+            return false;
+    return true;
+}
+
+void vtabi_cursor_choose_role(struct cursor *c)
+{
+    c->role = !is_target(c)                        ? VTABI_GUARD
+              : c->plan.columns_used == UINT64_MAX ? VTABI_UPDATED
+                                                   : VTABI_DELETED;
+    if (c->role == VTABI_DELETED)
+        c->cmd.times = true;
+}
+
+/* Returns true if the statement uses one of the table's columns of that kind. */
+static bool uses_kind(const struct cursor *c, enum model_column_kind kind)
+{
+    for (int i = 0, at = c->table->first_user_column; i < c->table->column_count; i++, at++)
+        if (c->binding->columns[at] && c->binding->columns[at]->kind == kind &&
+            vtabi_is_column_used(c->plan.columns_used, at))
+            return true;
+    return false;
+}
+
+/* Notes the static columns that the statement uses as NULL in an empty partition. */
+static int note_nulls(struct cursor *c, const struct model_live_row *row, struct base_err *err)
 {
     for (int i = 0; i < c->binding->cell_count; i++) {
         const int column = c->binding->cells[i];
         const struct model_column *stored = c->binding->columns[column];
-        if (stored->kind == kind && vtabi_is_column_used(c->plan.columns_used, column))
+        if (stored->kind == MODEL_COLUMN_STATIC &&
+            vtabi_is_column_used(c->plan.columns_used, column))
             BASE_TRY(node_txn_note_values(c->site->session, c->binding->table, row, stored, err));
     }
     return BASE_OK;
 }
 
-int vtabi_cursor_note_absences(struct cursor *c, struct part_read *part,
-                               const struct model_live_row *live, struct base_err *err)
+/* Notes the rows that `part` has looked up in vain before `live`, and that row itself. */
+static int note_lookups(struct cursor *c, struct part_read *part, const struct model_live_row *live,
+                        struct base_err *err)
 {
     static const uint8_t only_row = MODEL_KEY_AT;
     const struct model_read *cmd = &part->cmd;
-    const bool is_end = !live->pkey.len;
+    const struct model_table *table = c->binding->table;
+    const bool is_guard = c->role == VTABI_GUARD;
     struct model_live_row row = {.pkey = cmd->pkey, .ckey = base_slice(&only_row, 1)};
 
-    if (c->plan.kind != VTABI_PLAN_PARTITION || !cmd->pkey.len || cmd->filter_count || cmd->rank)
+    /* A read that reaches its limit is repeated without one, so an end is a real one. */
+    while (cmd->pkey.len && part->passed_count < cmd->slices.count) {
+        const size_t i = part->passed_count++;
+        if (table->clustering_count)
+            row.ckey = cmd->slices.ranges[cmd->reversed ? cmd->slices.count - 1 - i : i].lo;
+        if (live->pkey.len && base_slice_equal(row.ckey, live->ckey))
+            break;
+        BASE_TRY(node_txn_note_lookup(c->site->session, table, &row, is_guard, err));
+    }
+    return live->ckey.len ? node_txn_note_lookup(c->site->session, table, live, is_guard, err)
+                          : BASE_OK;
+}
+
+int vtabi_cursor_note_row(struct cursor *c, struct part_read *part, bool is_first,
+                          const struct model_live_row *live, struct base_err *err)
+{
+    const struct model_table *table = c->binding->table;
+    const struct model_read *cmd = &part->cmd;
+    const bool is_by_partition = c->plan.kind == VTABI_PLAN_PARTITION && !table->view;
+    if (c->role == VTABI_DELETED && live->pkey.len && table->clustering_count &&
+        cmd->slices.count == 1 && !cmd->filter_count && !cmd->rank && !cmd->reversed &&
+        !vtabi_cursor_looks_up_rows(c) && c->plan.kind != VTABI_PLAN_KEY && !part->result)
+        BASE_TRY(node_txn_note_deletable(c->site->session, table, live, is_first,
+                                         c->execution.began_us, err));
+
+    if (!c->route.notes_values)
+        return BASE_OK;
+    if (is_by_partition && vtabi_cursor_looks_up_rows(c))
+        return note_lookups(c, part, live, err);
+    if (is_first && !live->pkey.len && is_by_partition && cmd->pkey.len && !c->plan.prefix_count &&
+        !c->plan.lower && !c->plan.upper && !cmd->filter_count && !cmd->rank)
+        BASE_TRY(note_nulls(c, &(struct model_live_row){.pkey = cmd->pkey}, err));
+    if (c->execution.is_noted)
         return BASE_OK;
 
-    if (!c->plan.prefix_count && !c->plan.lower && !c->plan.upper)
-        return part->passed_count++ == 0 && is_end
-                   ? note_nulls(c, &row,
-                                vtabi_cursor_looks_up_rows(c) ? MODEL_COLUMN_REGULAR
-                                                              : MODEL_COLUMN_STATIC,
-                                err)
-                   : BASE_OK;
-
-    /* A read that reaches its limit is repeated without one, so an end is a real one. */
-    while (vtabi_cursor_looks_up_rows(c) && part->passed_count < cmd->slices.count) {
-        const size_t i = part->passed_count++;
-        row.ckey = cmd->slices.ranges[cmd->reversed ? cmd->slices.count - 1 - i : i].lo;
-        if (!is_end && base_slice_equal(row.ckey, live->ckey))
-            break;
-        BASE_TRY(note_nulls(c, &row, MODEL_COLUMN_REGULAR, err));
-    }
-    return BASE_OK;
+    /* The conditions on static values protect a read of nothing else. */
+    const bool is_static = uses_kind(c, MODEL_COLUMN_STATIC) &&
+                           !uses_kind(c, MODEL_COLUMN_CLUSTERING) &&
+                           !uses_kind(c, MODEL_COLUMN_REGULAR);
+    c->execution.is_noted = true;
+    return node_txn_note_search(c->site->session, table->view ? table->view->table_id : table->id,
+                                c->role == VTABI_GUARD && !(is_static && is_by_partition),
+                                is_by_partition, err);
 }
 
 /* Sets the keys of *row, a row of `table`, from its `values`. They are allocated in `arena`. */

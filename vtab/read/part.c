@@ -121,10 +121,11 @@ int vtabi_part_fetch(struct cursor *c, struct base_err *err)
         BASE_TRY(node_read_next_or_batch(part->read, live,
                                          c->run.accepts_batches ? &c->row.vectors : NULL, err));
 
-    if (part->is_unread)
+    const bool is_first = part->is_unread;
+    if (is_first)
         BASE_TRY(check_first_result(c, part, live->pkey.len > 0, err));
-    if (BASE_UNLIKELY(c->route.notes_values))
-        BASE_TRY(vtabi_cursor_note_absences(c, part, live, err));
+    if (BASE_UNLIKELY(c->route.notes_values || c->role == VTABI_DELETED))
+        BASE_TRY(vtabi_cursor_note_row(c, part, is_first, live, err));
 
     if (live->pkey.len) {
         const uint64_t rows = c->row.vectors.count ? c->row.vectors.count : 1;

@@ -135,6 +135,7 @@ struct vtabi_table {
     struct base_slice allow_filtering_name;             /* "allow_filtering" or its long name */
     /* The table takes part in its site's transaction, and has been written in it. */
     bool joined, wrote;
+    unsigned rerun_count;     /* of the running statement, after conflicts */
     bool has_statement_write; /* xUpdate has been called since xBegin or xSavepoint */
     bool has_warned;          /* that its writes are dated ahead of the clock */
     bool may_write;           /* the read-only check passed for the current transaction */

@@ -27,6 +27,7 @@
 #include "model/row/mutation.h"
 #include "model/type/key.h"
 #include "node/buffer/deletion_runs.h"
+#include "node/conditional/dependencies.h"
 #include "vtab/connection/txn.h"
 #include "vtab/sqlite/names.h"
 
@@ -523,6 +524,8 @@ static int update_in_place(struct vtabi_write *w, struct base_slice pkey, struct
 
     BASE_TRY(vtabi_check_constraints(w));
 
+    if (wrote_static && !wrote && ckey.len)
+        BASE_TRY(node_txn_guard_by_row(w->table->site->session, w->schema, pkey, ckey, w->err));
     if (wrote || wrote_static) {
         BASE_TRY(put_mutation(w, pkey, ckey));
         BASE_TRY(submit_mutations(w, 1));
