@@ -6,6 +6,7 @@ SQLite table leaves it when the committed transactions run one after the other, 
 import itertools
 import random
 import re
+import sqlite3
 
 from harness import Difference
 
@@ -20,10 +21,9 @@ CONDITIONAL = [f"UPDATE race SET n = iif({HIT}, (n * 3 + {{x}}) % 1000, 0) WHERE
            f"UPDATE race SET w = iif({HIT}, {{x}}, 0) WHERE {{rows}} AND w IS NULL",
            f"UPDATE race SET w = iif({HIT}, NULL, 0) WHERE {{rows}} AND w >= 0",
            f"UPDATE race SET ttl = iif({HIT}, {{x}} * 10000, 0) WHERE {{rows}}",
-           "INSERT OR IGNORE INTO race(p, c, n) VALUES ({p}, {c}, {x})"]
-# The following statements have no precondition in CQL.
-UNREAD = [f"UPDATE race SET w = iif({HIT}, {{x}}, 0) WHERE {{rows}} AND n > 50",
-          f"DELETE FROM race WHERE {{rows}} AND iif(n % 2, {HIT}, 0)"]
+           "INSERT OR IGNORE INTO race(p, c, n) VALUES ({p}, {c}, {x})",
+           f"UPDATE race SET w = iif({HIT}, {{x}}, 0) WHERE {{rows}} AND n > 50",
+           f"DELETE FROM race WHERE {{rows}} AND iif(n % 2, {HIT}, 0)"]
 BLIND = "REPLACE INTO race(p, c, n) VALUES ({p}, {c}, {x})"
 PADDING = f"REPLACE INTO race(p, c) SELECT 10 + {{x}}, value FROM json_each('{list(range(40))}')"
 RETRYABLE = re.compile("run the (statement|transaction).* again")
@@ -57,10 +57,12 @@ class Race:
             # SQLite would let only one connection write to a table of the database file.
             connection.execute(f"CREATE VIRTUAL TABLE temp.race USING ringlet(keyspace='{keyspace}',"
                                f" p INT, c INT, n INT, w INT, PRIMARY KEY (p, c) {conflict})")
+            if not self.is_checked:
+                connection.set_authorizer(lambda action, table, *_, index=index: self.forget_hits(index, action, table))
 
     def draw_transaction(self, index):
         rng, pending = self.rng, []
-        templates, partition, length = CONDITIONAL + UNREAD * self.is_checked, rng.randrange(2), rng.randrange(5)
+        templates, partition, length = [*CONDITIONAL], rng.randrange(2), rng.randrange(5)
         is_padded = self.is_embedded and length and rng.random() < 0.2
         # Timestamps decide between two blind writes, and for those of a transaction that has spilled.
         templates += [BLIND] * 3 * (self.is_embedded and index == 0 and not is_padded)
@@ -74,6 +76,12 @@ class Race:
             pending += [(template, fields) for template in chosen]
         pending += [(PADDING, fields)] * bool(is_padded)
         return Transaction(index, [("BEGIN", {}), *pending, ("COMMIT", {})] if length else pending)
+
+    def forget_hits(self, index, action, table):
+        """An authorizer. SQLite compiles a statement anew before it runs it again after a conflict."""
+        if action in (sqlite3.SQLITE_UPDATE, sqlite3.SQLITE_DELETE) and table == "race" and self.transactions:
+            self.transactions[index].hits = []
+        return sqlite3.SQLITE_OK
 
     def hit(self, index, key):
         self.transactions[index].hits.append(key)

@@ -272,11 +272,18 @@ def floating_type(name, parse):
                 bounds=[0.0, -0.0, 0, "-0.0", 1e-50, -1e-50, 1e300, -1e300, 0.099999999])
 
 
-def listed_type(name, values, aliases=None, empty=None, can_be_key=False):
+def order_duration(text):
+    seconds = {"mo": 30 * 86400, "d": 86400, "h": 3600, "m": 60, "s": 1}
+    require(re.fullmatch(r"-?(\d+(mo|[dhms]))+", text))
+    length = sum(int(count) * seconds[unit] for count, unit in re.findall(r"(\d+)(mo|[dhms])", text))
+    return -length if text[0] == "-" else length
+
+
+def listed_type(name, values, aliases=None, empty=None, can_be_key=False, order=None):
     """Returns a type whose conversion is a lookup table. `empty` is the spelling that reads back as NULL."""
     table = {**{value: value for value in values}, **(aliases or {}), **({empty: EMPTY} if empty else {})}
     return Type(name, "TEXT", values, table.__getitem__, aliases=list(aliases or ()),
-                outliers=["abc", b"1"] + [empty] * 3 * bool(empty), can_be_key=can_be_key)
+                outliers=["abc", b"1"] + [empty] * 3 * bool(empty), can_be_key=can_be_key, order=order)
 
 
 UUIDS = ["00000002-0000-1000-8000-00000000000a", "00000001-0001-1000-8000-00000000000a",
@@ -347,7 +354,7 @@ TYPES = [
     Type("inet", "TEXT", ["10.0.0.9", "10.0.0.10", "9.1.1.1", "192.168.0.1", "::1", "2001:db8::1"], parse_inet, str,
          spellings=["0:0:0:0:0:0:0:1", "2001:DB8::1"], outliers=["10.0.0.5", "abc", b"1"],
          order=lambda text: parse_inet(text).packed),
-    listed_type("duration", ["1h30m", "1mo2d3h", "2d", "10s", "-1h"], {"90m": "1h30m"}),
+    listed_type("duration", ["1h30m", "1mo2d3h", "2d", "10s", "-1h"], {"90m": "1h30m"}, order=order_duration),
     listed_type("list<int>", ["[1]", "[2, 1]", "[1, 1, 10]", "[9]"], {"[2,1]": "[2, 1]"}, empty="[]"),
     listed_type("set<text>", ['["a"]', '["a", "b"]', '["B", "c"]'], {'["b","a","b"]': '["a", "b"]'}, empty="[]"),
     listed_type("map<int,text>", ['{"1": "a"}', '{"2": "b", "10": "c"}', '{"1": "b", "2": ""}'],
