@@ -7,6 +7,7 @@
  *     writes of the other kind. That wait is at most the difference of the two bounds. */
 #include <unistd.h>
 
+#include "base/assert_locked.h"
 #include "base/timestamp/timestamp.h"
 #include "features/driver/driver_private.h"
 #include "node/client.h"
@@ -39,6 +40,7 @@ void driveri_clock_observe(struct driveri_client *f, uint64_t sent_ns, int64_t s
     static const struct base_clock_ops ops = {read_mono, read_wall};
     struct driveri_clock *clock = &f->clock;
     const int64_t now_us = get_mono_us(clock);
+    BASE_ASSERT_LOCKED(&f->node->ddl_mutex);
     if (server_ms <= 0 || server_ms > TIME_MS_MAX)
         return;
 

@@ -933,8 +933,7 @@ int driveri_write(struct node_session *session, const struct node_write_request 
      * It repeats a write that has failed, and need not learn which part was stored. */
     const bool is_pipelined =
         write->table && model_is_database_table(write->table->name) && w.count <= PIPELINED_MAX;
-    if (rc == BASE_OK && !w.conditions && write->order.flags & NODEI_ORDER_BY_CLOCK &&
-        !write->order.given.len)
+    if (rc == BASE_OK && !w.conditions && node_write_is_by_clock(write))
         rc = redate(&w);
     if (w.conditions)
         driveri_await_clock(w.foreign, true);

@@ -66,6 +66,12 @@ struct node_write_request {
     struct nodei_order order;
 };
 
+/* Returns true if none of the write's timestamps was given, so that it may get later ones. */
+static inline bool node_write_is_by_clock(const struct node_write_request *write)
+{
+    return write->order.flags & NODEI_ORDER_BY_CLOCK && !write->order.given.len;
+}
+
 /* The result of node_backend.check_available. */
 struct node_availability {
     /* On entry, true asks the backend to check every partition of the keyspace as well. On return,

@@ -135,7 +135,7 @@ static int plan(struct commit *c, const struct nodei_precondition *preconditions
 {
     const struct base_slice mutations = c->write->spec->mutations;
     struct base_reader in = base_reader(mutations);
-    struct item **sorted = base_arena_alloc(&c->arena, c->count * sizeof *sorted);
+    struct item **sorted = base_arena_alloc(&c->arena, c->count * sizeof(struct item *));
     if (!sorted || !(c->items = base_arena_zalloc(&c->arena, c->count * sizeof *c->items)))
         return base_err_no_memory(c->err, NULL);
 
@@ -148,7 +148,7 @@ static int plan(struct commit *c, const struct nodei_precondition *preconditions
             item->precondition = &preconditions[next++];
     }
 
-    qsort(sorted, c->count, sizeof *sorted, compare_items);
+    qsort(sorted, c->count, sizeof(struct item *), compare_items);
     for (size_t i = 0; i < c->count; i += sorted[i]->partition->count)
         BASE_TRY(plan_partition(c, sorted + i, c->count - i));
 

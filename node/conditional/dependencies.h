@@ -16,9 +16,16 @@ BASE_MUST int node_txn_note_lookup(struct node_session *session, const struct mo
 BASE_MUST int node_txn_guard_by_row(struct node_session *session, const struct model_table *table,
                                     struct base_slice pkey, struct base_slice ckey,
                                     struct base_err *err);
-/* Notes that a statement has begun any other read of the table, which may miss a new row. */
+
+/* Any other read, which may miss a new row. */
+enum node_search {
+    NODE_SEARCH_OWN_ROWS,    /* it is no guard */
+    NODE_SEARCH_SCAN,        /* it names no partition */
+    NODE_SEARCH_FIRST_ROWS,  /* its rows are noted as lookups, and only those may be written */
+    NODE_SEARCH_WHOLE_RANGE, /* it has reached its end, and so shows that there are no others */
+};
 BASE_MUST int node_txn_note_search(struct node_session *session, struct base_uuid table_id,
-                                   bool is_guard, bool is_by_partition, struct base_err *err);
+                                   enum node_search kind, struct base_err *err);
 
 /* Notes a row of a read for a DELETE, so that the commit can replace many adjacent deletions by a
  * range tombstone. The read has one slice, no filters and the times of all columns, and began after

@@ -20,7 +20,7 @@
 #include "node/session/session.h"
 
 #define SIZE_BYTES_MAX ((size_t)64 << 20) /* of all runs; further rows are deleted one by one */
-#define IN_FLIGHT_US 100000 /* a write may still be on its way for this long after its timestamp */
+#define IN_FLIGHT_US 100000 /* a write may still be in flight for this long after its timestamp */
 
 struct run_row {
     struct run_row *next;

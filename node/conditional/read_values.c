@@ -59,8 +59,8 @@ struct nodei_read_values {
     struct unnoted_column *unnoted;
     uint64_t list_number;
     struct scanned_table *scanned;
-    size_t guarded_count; /* of the partitions that have guards */
-    bool has_range_guard; /* a guard has read rows of a partition without naming each */
+    size_t guarded_count;                 /* of the partitions that have guards */
+    bool has_first_rows, has_whole_range; /* see enum node_search */
 };
 
 /* Returns true if the encoded row determines the whole value of the column. */
@@ -337,7 +337,7 @@ int node_txn_note_lookup(struct node_session *session, const struct model_table 
     BASE_TRY(begin_noting(session, err));
     struct nodei_read_values *all = session->conditional.values;
     if (all->size_bytes > SIZE_BYTES_MAX) {
-        all->has_range_guard |= is_guard;
+        all->has_whole_range |= is_guard;
         return BASE_OK;
     }
 
@@ -364,16 +364,17 @@ static struct scanned_table *find_scanned(const struct nodei_read_values *all,
     return at;
 }
 
-int node_txn_note_search(struct node_session *session, struct base_uuid table_id, bool is_guard,
-                         bool is_by_partition, struct base_err *err)
+int node_txn_note_search(struct node_session *session, struct base_uuid table_id,
+                         enum node_search kind, struct base_err *err)
 {
     BASE_TRY(begin_noting(session, err));
     struct nodei_read_values *all = session->conditional.values;
     struct scanned_table *scanned = find_scanned(all, table_id);
-    all->has_range_guard |= is_guard && is_by_partition;
+    all->has_first_rows |= kind == NODE_SEARCH_FIRST_ROWS;
+    all->has_whole_range |= kind == NODE_SEARCH_WHOLE_RANGE;
     if (scanned)
         scanned->is_searched_again = true;
-    if (scanned || !is_guard || is_by_partition)
+    if (scanned || kind != NODE_SEARCH_SCAN)
         return BASE_OK;
 
     if (!(scanned = base_arena_alloc(&all->arena, sizeof *scanned)))
@@ -472,7 +473,9 @@ int nodei_test_dependence(struct node_session *session, const struct model_mutat
         .has_values =
             has_guards || (head && head->values) || (row && (row->values || row->is_absent)),
         .is_computed = flags & NODE_WRITE_WHOLE_ROW && row && (row->values || row->exists),
-        .is_unprotected = all->has_range_guard || all->guarded_count > has_guards ||
+        .is_unprotected = all->has_whole_range ||
+                          (all->has_first_rows && !(row && row->is_guard && row->exists)) ||
+                          all->guarded_count > has_guards ||
                           (flags & NODE_WRITE_FOUND_ROW && scanned && scanned->is_searched_again)};
 
     for (const struct unnoted_column *at = all->unnoted; at; at = at->next)

@@ -509,7 +509,8 @@ __attribute__((noinline)) static int test_row(struct cursor *c, bool *match, str
     if (BASE_UNLIKELY(c->route.notes_values) && (*match || vtabi_cursor_looks_up_rows(c)))
         for (size_t i = 0; i < count; i++)
             BASE_TRY(vtabi_cursor_note_value(c, c->filters->all[i].column, err));
-    return BASE_OK;
+    return BASE_UNLIKELY(c->route.notes_values) && *match ? vtabi_cursor_note_match(c, err)
+                                                          : BASE_OK;
 }
 
 /* Moves past the current row or batch to the next row that passes the filters, or to the end. */

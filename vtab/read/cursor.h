@@ -273,6 +273,8 @@ struct vtabi_output *vtabi_outputs_new(const struct vtabi_table *table);
 BASE_MUST int vtabi_cursor_note_value(struct cursor *c, int column, struct base_err *err);
 /* Sets c->role, and what c->cmd needs for it. Only plain CQL has another role than VTABI_GUARD. */
 void vtabi_cursor_choose_role(struct cursor *c);
+/* Tells the session that the current row has passed the cursor's filters. */
+BASE_MUST int vtabi_cursor_note_match(struct cursor *c, struct base_err *err);
 /* Tells the session what `live`, the next row of `part` or its end, shows of the rows that exist.
  * Returns the same errors. */
 BASE_MUST int vtabi_cursor_note_row(struct cursor *c, struct part_read *part, bool is_first,

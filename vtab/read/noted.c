@@ -75,6 +75,35 @@ static int note_lookups(struct cursor *c, struct part_read *part, const struct m
                           : BASE_OK;
 }
 
+/* Returns true if the run finds the rows of a partition for another purpose than to change them.
+ * The conditions on static values protect a read of nothing else. */
+static bool is_range_guard(const struct cursor *c)
+{
+    return c->role == VTABI_GUARD && c->plan.kind == VTABI_PLAN_PARTITION &&
+           !c->binding->table->view && !vtabi_cursor_looks_up_rows(c) &&
+           (!c->binding->has_static || !uses_kind(c, MODEL_COLUMN_STATIC) ||
+            uses_kind(c, MODEL_COLUMN_CLUSTERING) || uses_kind(c, MODEL_COLUMN_REGULAR));
+}
+
+static enum node_search classify_search(const struct cursor *c, bool is_at_end)
+{
+    if (is_range_guard(c))
+        return is_at_end ? NODE_SEARCH_WHOLE_RANGE : NODE_SEARCH_FIRST_ROWS;
+    return c->role == VTABI_GUARD &&
+                   (c->plan.kind != VTABI_PLAN_PARTITION || c->binding->table->view)
+               ? NODE_SEARCH_SCAN
+               : NODE_SEARCH_OWN_ROWS;
+}
+
+int vtabi_cursor_note_match(struct cursor *c, struct base_err *err)
+{
+    const struct vtabi_host *host = c->table->host;
+    return !sqlite3_get_autocommit(host->db) && !host->unlogged && c->row.live.ckey.len &&
+                   is_range_guard(c)
+               ? node_txn_note_lookup(c->site->session, c->binding->table, &c->row.live, true, err)
+               : BASE_OK;
+}
+
 int vtabi_cursor_note_row(struct cursor *c, struct part_read *part, bool is_first,
                           const struct model_live_row *live, struct base_err *err)
 {
@@ -94,17 +123,16 @@ int vtabi_cursor_note_row(struct cursor *c, struct part_read *part, bool is_firs
     if (is_first && !live->pkey.len && is_by_partition && cmd->pkey.len && !c->plan.prefix_count &&
         !c->plan.lower && !c->plan.upper && !cmd->filter_count && !cmd->rank)
         BASE_TRY(note_nulls(c, &(struct model_live_row){.pkey = cmd->pkey}, err));
-    if (c->execution.is_noted)
+
+    const enum node_search kind = classify_search(c, !live->pkey.len);
+    if (!c->plan.filter_count)
+        BASE_TRY(vtabi_cursor_note_match(c, err));
+    if (c->execution.is_noted && kind != NODE_SEARCH_WHOLE_RANGE)
         return BASE_OK;
 
-    /* The conditions on static values protect a read of nothing else. */
-    const bool is_static = uses_kind(c, MODEL_COLUMN_STATIC) &&
-                           !uses_kind(c, MODEL_COLUMN_CLUSTERING) &&
-                           !uses_kind(c, MODEL_COLUMN_REGULAR);
     c->execution.is_noted = true;
     return node_txn_note_search(c->site->session, table->view ? table->view->table_id : table->id,
-                                c->role == VTABI_GUARD && !(is_static && is_by_partition),
-                                is_by_partition, err);
+                                kind, err);
 }
 
 /* Sets the keys of *row, a row of `table`, from its `values`. They are allocated in `arena`. */

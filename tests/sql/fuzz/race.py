@@ -78,7 +78,7 @@ class Race:
         return Transaction(index, [("BEGIN", {}), *pending, ("COMMIT", {})] if length else pending)
 
     def forget_hits(self, index, action, table):
-        """An authorizer. SQLite compiles a statement anew before it runs it again after a conflict."""
+        """An authorizer. SQLite recompiles a statement before it runs it again after a conflict."""
         if action in (sqlite3.SQLITE_UPDATE, sqlite3.SQLITE_DELETE) and table == "race" and self.transactions:
             self.transactions[index].hits = []
         return sqlite3.SQLITE_OK
