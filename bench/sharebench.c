@@ -49,6 +49,7 @@ static sqlite3 *open_database(void)
         bench_fail(db, "open");
     sqlite3_busy_timeout(db, 30000);
     bench_load(db, extension);
+    bench_exec(db, "PRAGMA synchronous=NORMAL");
     return db;
 }
 

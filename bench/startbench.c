@@ -23,6 +23,7 @@ static sqlite3 *open_database(void)
     if (sqlite3_open(path, &db) != SQLITE_OK)
         bench_fail(db, path);
     bench_load(db, extension);
+    bench_exec(db, "PRAGMA synchronous=NORMAL");
     return db;
 }
 

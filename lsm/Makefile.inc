@@ -8,6 +8,7 @@ liblsm_la_SOURCES = \
 	lsm/fence.c \
 	lsm/fence.h \
 	lsm/lsm.h \
+	lsm/prepared.h \
 	lsm/repaired.c \
 	lsm/sizes.c \
 	lsm/sizes.h \

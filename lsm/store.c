@@ -18,6 +18,7 @@
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/index/index.h"
+#include "lsm/prepared.h"
 #include "lsm/read/log_copy.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/top_partitions.h"
@@ -549,6 +550,12 @@ static int replay_group(void *ctx, uint64_t position, struct base_slice group, s
             BASE_TRY(wait_for_memtable_space(store, err));
     } while (base_reader_left(&in));
     return BASE_OK;
+}
+
+int lsm_show_group(struct lsm_store *store, struct base_slice group, struct base_err *err)
+{
+    BASE_ASSERT(store->options.read_only);
+    return replay_group(store, INT64_MAX, group, err);
 }
 
 static int capture_group(void *ctx, uint64_t position, struct base_slice group,

@@ -11,6 +11,7 @@
 #include "lsm/core/record.h"
 #include "lsm/dead_ranges/cache.h"
 #include "lsm/memtable/memtable.h"
+#include "lsm/prepared.h"
 #include "lsm/store_private.h"
 #include "model/row/mutation.h"
 #include "model/row/overwrite/overwrite.h"
@@ -618,6 +619,7 @@ enum write_flag {
     WRITE_IS_COPY = 1,     /* it is not captured */
     WRITE_IS_OWED = 2,     /* it may exceed the limit on the change logs */
     WRITE_HAS_DRAINED = 4, /* its writer has just drained the buffers of changes */
+    WRITE_IS_TRIAL = 8,    /* it is only checked */
 };
 
 /* The state of a group while it is validated, logged and applied. */
@@ -756,6 +758,11 @@ static inline int try_commit(struct lsm_store *store, unsigned flags, uint64_t e
     if (BASE_UNLIKELY(w->is_captured) && !(flags & WRITE_IS_OWED))
         BASE_TRY(lsmi_changes_admit(store, &w->group, !w->index->has_undecided, err));
 
+    if (BASE_UNLIKELY(flags & WRITE_IS_TRIAL)) {
+        w->is_postponed = false;
+        return lsmi_log_check_usable(store->log, err);
+    }
+
     w->is_postponed =
         w->is_captured && !(flags & WRITE_HAS_DRAINED) && lsmi_changes_needs_drain(&store->changes);
     return w->is_postponed ? BASE_OK : commit_group(store, w, err);
@@ -861,6 +868,13 @@ int lsm_write_owed_at(struct lsm_store *store, uint64_t epoch, struct base_slice
 {
     return write_group(store, WRITE_IS_OWED, epoch, group, mutation_count, durability, timeout_ns,
                        err);
+}
+
+int lsm_check_write_at(struct lsm_store *store, uint64_t epoch, struct base_slice group,
+                       size_t mutation_count, uint64_t timeout_ns, struct base_err *err)
+{
+    return write_group(store, WRITE_IS_TRIAL, epoch, group, mutation_count, LSM_DURABLE_LOG,
+                       timeout_ns, err);
 }
 
 bool lsm_write_may_wait(struct lsm_store *store, size_t size_bytes)

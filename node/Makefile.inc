@@ -217,6 +217,13 @@ libnode_la_SOURCES = \
 	node/relay/relay_private.h \
 	node/relay/visible.c \
 	node/relay/writes.c \
+	node/prepared/decision.c \
+	node/prepared/owner.c \
+	node/prepared/owner.h \
+	node/prepared/prepare.c \
+	node/prepared/prepare.h \
+	node/prepared/slot.c \
+	node/prepared/slot.h \
 	node/serial/commit_order.c \
 	node/serial/commit_order.h \
 	node/serial/conflict/commit.c \
@@ -290,6 +297,7 @@ EXTRA_DIST += \
 	node/conditional/README.md \
 	node/relay/README.md \
 	node/outbox/README.md \
+	node/prepared/README.md \
 	node/serial/README.md \
 	node/session/README.md \
 	node/system/README.md

@@ -42,6 +42,7 @@
 #include "node/node_private.h"
 #include "node/os/os.h"
 #include "node/os/reserve.h"
+#include "node/prepared/owner.h"
 #include "node/serial/commit_order.h"
 #include "node/serial/conflict/conflict.h"
 #include "node/session/sync.h"
@@ -234,6 +235,7 @@ static int close_store(struct node *node)
     if (!node->store)
         return BASE_OK;
 
+    nodei_prepared_close(node);
     node->features->backup.release_store(node);
     bool flushed = node->temporary || node->is_suspended || flush_non_durable_tables(node);
     const uint64_t log_end = lsm_get_log_end(node->store);
@@ -473,6 +475,7 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
     BASE_TRY(nodei_floors_open(node, is_counter_new, err));
     nodei_order_start(node);
     publish_timestamp_bound(node);
+    BASE_TRY(nodei_prepared_open(node, err));
 
     BASE_TRY(node->settings.is_cluster_member ? nodei_cluster_open(node, daemon, err)
                                               : check_standalone(node, err));
@@ -484,8 +487,10 @@ static int open_as_owner(struct node *node, const struct nodei_daemon *daemon, s
         node->settings.is_cluster_member ? &nodei_backend_cluster : &nodei_backend_local;
     atomic_store(&node->remote_owner, NULL);
     nodei_ipc_start_accepting(node);
-    if (!node->settings.is_cluster_member)
+    if (!node->settings.is_cluster_member) {
+        node->poll_prepared(node);
         resume_view_builds(node);
+    }
     return BASE_OK;
 }
 
@@ -670,7 +675,7 @@ void nodei_yield_ownership(struct node *node)
     } else {
         node->backend = &nodei_backend_local;
         atomic_store(&node->remote_owner, NULL);
-        if (nodei_ipc_open(node, &err) == BASE_OK)
+        if (nodei_prepared_open(node, &err) == BASE_OK && nodei_ipc_open(node, &err) == BASE_OK)
             nodei_ipc_start_accepting(node);
         else
             base_logf(node->log, BASE_LOG_ERROR, "%s", err.text);

@@ -16,6 +16,8 @@ libvtab_la_SOURCES = \
 	vtab/backup/instant.c \
 	vtab/backup/instant.h \
 	vtab/connection/access.c \
+	vtab/connection/decision.c \
+	vtab/connection/decision.h \
 	vtab/connection/forecaster.h \
 	vtab/connection/host.c \
 	vtab/connection/host.h \
@@ -23,6 +25,8 @@ libvtab_la_SOURCES = \
 	vtab/connection/mixed.h \
 	vtab/connection/open.c \
 	vtab/connection/open.h \
+	vtab/connection/pragmas.c \
+	vtab/connection/pragmas.h \
 	vtab/connection/slow_log.c \
 	vtab/connection/slow_log.h \
 	vtab/connection/txn.c \
@@ -114,6 +118,8 @@ libvtab_la_SOURCES = \
 	vtab/search/search_text.h \
 	vtab/sqlite/boundary.c \
 	vtab/sqlite/boundary.h \
+	vtab/sqlite/changed_files.c \
+	vtab/sqlite/changed_files.h \
 	vtab/sqlite/collation.c \
 	vtab/sqlite/collation.h \
 	vtab/sqlite/grouping.c \

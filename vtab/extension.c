@@ -13,7 +13,9 @@
 SQLITE_EXTENSION_INIT1
 
 #include "vtab/backup/copies.h"
+#include "vtab/connection/decision.h"
 #include "vtab/connection/open.h"
+#include "vtab/connection/pragmas.h"
 #include "vtab/connection/txn.h"
 #include "vtab/extension.h"
 #include "vtab/functions/functions.h"
@@ -141,6 +143,7 @@ int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines
         return SQLITE_OK_LOAD_PERMANENTLY;
 
     vtabi_watch_copies(db);
+    vtabi_decision_share_sqlite();
     BASE_TRY(vtabi_vfs_register(vtabi_resolve_attached));
     BASE_TRY(sqlite3_auto_extension((void (*)(void))open_replicated));
 
@@ -157,6 +160,7 @@ int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines
         return SQLITE_NOMEM;
     vtabi_host_acquire(host); /* for the module; on failure SQLite calls the destructor */
     const int rc = register_all(host);
+    vtabi_pragmas_watch(host, "main");
 
     /* Only a local store needs `temp`, and opening it makes PRAGMA temp_store fail in BEGIN. */
     if (rc == SQLITE_OK && sqlite3_get_autocommit(db) && !vtabi_file_find(db, "main"))

@@ -22,6 +22,7 @@
 #include "node/query/owned_tables.h"
 #include "vtab/backup/backup.h"
 #include "vtab/connection/mixed.h"
+#include "vtab/connection/pragmas.h"
 #include "vtab/connection/txn.h"
 #include "vtab/pages/vfs.h"
 #include "vtab/plan/cost.h"
@@ -466,6 +467,7 @@ static int create_or_connect(sqlite3 *db, void *aux, int argc, const char *const
     if (!table)
         return SQLITE_NOMEM;
 
+    vtabi_pragmas_watch(table->host, table->schema);
     int rc = table_setup(table, argc, argv, create, &err);
 
     /* Recent versions of SQLite load no schema beside another statement. They would repeat the

@@ -9,11 +9,14 @@
  * open removes them. A failed edit may still be durable, so after one the files are kept unless a
  * later edit has superseded it. */
 #include "base/assert_locked.h"
+#include "base/fs.h"
 #include "base/log.h"
+#include "base/scoped.h"
 #include "lsm/cdc/load.h"
 #include "lsm/commitlog/commitlog.h"
 #include "lsm/compaction/chain.h"
 #include "lsm/core/shipping.h"
+#include "lsm/prepared.h"
 #include "lsm/spill/spill.h"
 #include "lsm/sstable/format.h"
 #include "lsm/sstable/runs.h"
@@ -487,8 +490,8 @@ static int include_table(struct lsm_load *load, struct base_uuid id, struct base
     return table ? BASE_OK : report_dropped(err);
 }
 
-int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_load **out,
-                  struct base_err *err)
+static int open_load(struct lsm_store *store, struct lsm_spill *spill, bool omits_dropped,
+                     struct lsm_load **out, struct base_err *err)
 {
     size_t run_count;
     const struct lsm_spill_run *runs = lsm_spill_get_runs(spill, &run_count);
@@ -504,14 +507,41 @@ int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_l
     atomic_fetch_add(&store->open_reads, 1);
 
     for (size_t i = 0; i < run_count; i++) {
-        const int rc = include_table(load, runs[i].table_id, err);
-        if (rc != BASE_OK) {
+        const int rc = include_table(load, runs[i].table_id, omits_dropped ? NULL : err);
+        if (rc != BASE_OK && !omits_dropped) {
             lsm_load_close(load);
             return rc;
         }
     }
 
     *out = load;
+    return BASE_OK;
+}
+
+int lsm_load_open(struct lsm_store *store, struct lsm_spill *spill, struct lsm_load **out,
+                  struct base_err *err)
+{
+    return open_load(store, spill, false, out, err);
+}
+
+int lsm_load_open_remaining(struct lsm_store *store, struct lsm_spill *spill, struct lsm_load **out,
+                            struct base_err *err)
+{
+    return open_load(store, spill, true, out, err);
+}
+
+int lsm_load_link(struct lsm_load *load, const char *prefix, uint64_t *count, struct base_err *err)
+{
+    BASE_SCOPED(char, from, 2 * LSMI_PATH_MAX, err);
+    char *to = from + LSMI_PATH_MAX;
+
+    *count = 0;
+    for (const struct load_table *t = load->tables; t < load->tables + load->table_count; t++)
+        for (size_t i = 0; i < t->count; i++) {
+            lsmi_sstable_path(load->store, t->sstables[i]->info.id, from);
+            snprintf(to, LSMI_PATH_MAX, "%s%llu", prefix, (unsigned long long)(*count)++);
+            BASE_TRY(base_fs_link(load->store->options.fs, from, to, err));
+        }
     return BASE_OK;
 }
 

@@ -148,6 +148,8 @@ struct node_backend {
     /* Does what nodei_store_txn_update() does for session->serial.txn_state, without a read. NULL
      * if the backend never leads to a standalone store. */
     int (*update_txn)(struct node_session *session, struct base_err *err);
+    /* Implements node_settle(). NULL if the backend never leads to a standalone store. */
+    int (*settle)(struct node_session *session, uint64_t id, uint8_t verdict, struct base_err *err);
     /* Syncs the commit log of the data directory and, if `flushes` is set, flushes the tables of
      * keyspaces without durable_writes. NULL if the node never has a directory. */
     int (*sync)(struct node_session *session, bool flushes, struct base_err *err);

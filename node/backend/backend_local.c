@@ -18,6 +18,7 @@
 #include "base/timestamp/timestamp.h"
 #include "lsm/cdc/changes.h"
 #include "lsm/lsm.h"
+#include "lsm/prepared.h"
 #include "lsm/read/snapshot.h"
 #include "lsm/spill/spill.h"
 #include "model/row/condition.h"
@@ -33,6 +34,7 @@
 #include "node/core/changes_port.h"
 #include "node/core/core.h"
 #include "node/outbox/outbox.h"
+#include "node/prepared/owner.h"
 #include "node/serial/commit_order.h"
 #include "node/serial/conflict/conflict.h"
 #include "node/session/session.h"
@@ -107,12 +109,19 @@ static int write_group(struct node_session *session, const struct model_write *s
             return nodei_write_with_views(session, spec, durable, err);
         }
 
-        atomic_fetch_add(&node->shared_state->write_count, 1);
-        int rc = lsm_write_at(node->store, session->backend.write_epoch, spec->mutations,
+        int rc;
+        if (BASE_UNLIKELY(session->serial.prepared_id)) {
+            rc = lsm_check_write_at(node->store, session->backend.write_epoch, spec->mutations,
+                                    spec->mutation_count, slice, err);
+            rc = rc == BASE_OK ? nodei_prepared_announce(session, err) : rc;
+        } else {
+            atomic_fetch_add(&node->shared_state->write_count, 1);
+            rc = lsm_write_at(node->store, session->backend.write_epoch, spec->mutations,
                               spec->mutation_count, durability, slice, err);
+        }
         node_leave_store(session);
         if (BASE_LIKELY(rc == BASE_OK))
-            return BASE_OK;
+            return session->serial.prepared_id ? nodei_prepared_save(session, spec, NULL, err) : rc;
 
         left -= slice;
         if (rc != BASE_E_OVERLOADED || left == 0)
@@ -442,6 +451,8 @@ static int write_with_retry(struct node_session *session, const struct node_writ
 {
     if (session->commit) /* this is part of a conditional write, whose caller does the retrying */
         return write_once(session, write, err);
+    if (BASE_UNLIKELY(session->serial.prepared_id) && nodei_is_already_prepared(session))
+        return BASE_OK;
 
     struct nodei_commit locked;
     if (!nodei_commit_init(&locked, write->spec->mutations))
@@ -466,18 +477,20 @@ static int write_with_retry(struct node_session *session, const struct node_writ
 
 /* Makes a written load part of the store. ddl_mutex keeps the schema and the store's owner from
  * changing between the checks and the commit. */
-static int commit_load(struct node *node, struct lsm_load *load, const struct lsm_spill *spill,
-                       struct base_err *err)
+static int commit_load(struct node_session *session, struct lsm_load *load,
+                       const struct lsm_spill *spill, struct base_err *err)
 {
+    struct node *node = session->node;
+    const bool prepares = session->serial.prepared_id != 0;
     pthread_mutex_lock(&node->ddl_mutex);
     int rc = node->backend == &nodei_backend_local
                  ? nodei_spill_check_tables(node, node->schema, spill, err)
                  : base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
     atomic_fetch_add(&node->shared_state->write_count, 1);
     if (rc == BASE_OK)
-        rc = lsm_load_commit(load, err);
+        rc = prepares ? nodei_prepared_announce(session, err) : lsm_load_commit(load, err);
     pthread_mutex_unlock(&node->ddl_mutex);
-    return rc;
+    return rc == BASE_OK && prepares ? nodei_prepared_save(session, NULL, load, err) : rc;
 }
 
 /* Commits a load while other commits are kept away from its tables. `is_written` says whether
@@ -500,7 +513,7 @@ static int commit_load_in_order(struct node_session *session, struct lsm_load *l
     if (rc == BASE_OK)
         rc = lsm_changes_order_load(load, node_timestamp(node), &wait, err);
     if (rc == BASE_OK)
-        rc = commit_load(node, load, spill, err);
+        rc = commit_load(session, load, spill, err);
 
     nodei_order_end_load(node, spill);
     return rc;
@@ -533,7 +546,7 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, u
     struct node *node = session->node;
     const struct lsm_wait wait = nodei_spill_make_wait(session);
     struct lsm_load *load;
-    if (!spill)
+    if (!spill || nodei_is_already_prepared(session))
         return BASE_OK;
     BASE_TRY(nodei_store_enter(session, err));
     int rc = lsm_load_open(node->store, spill, &load, err);
@@ -544,7 +557,8 @@ static int commit_spill(struct node_session *session, struct lsm_spill *spill, u
         rc = lsm_load_write(load, &wait, err);
     if (rc == BASE_OK)
         rc = commit_locked_load(session, load, spill, order_flags, writes_first, err);
-    lsm_load_close(load);
+    if (rc != BASE_OK || !session->serial.prepared_id)
+        lsm_load_close(load);
     return rc;
 }
 
@@ -581,7 +595,9 @@ static int open_store_read(struct node_session *session, const struct model_tabl
     struct node_table_ref ref;
     struct lsm_read_snapshot *snapshot = NULL;
 
-    int rc = BASE_UNLIKELY(table->view != NULL) ? ensure_view_built(session, table, err) : BASE_OK;
+    int rc = session->commit ? BASE_OK : nodei_check_prepared(session->node, err);
+    if (rc == BASE_OK && BASE_UNLIKELY(table->view != NULL))
+        rc = ensure_view_built(session, table, err);
     if (rc == BASE_OK && session->serial.txn_state && !session->commit)
         rc = nodei_store_txn_update(session, table, &snapshot, err);
     if (rc == BASE_OK)
@@ -625,6 +641,8 @@ static int read_from_store(struct node_session *session, const struct model_tabl
 
 static int update_txn(struct node_session *session, struct base_err *err)
 {
+    if (!(session->serial.txn_state->flags & NODEI_TXN_UNLOCKS))
+        BASE_TRY(nodei_check_prepared(session->node, err));
     return nodei_store_txn_update(session, NULL, NULL, err);
 }
 
@@ -769,9 +787,6 @@ static struct model_change complete_change(const struct model_schema *schema,
     return change;
 }
 
-static int change_schema_now(struct node *node, const struct model_change *requested,
-                             struct base_err *err);
-
 /* Drops the outboxes of the tables that `before` has and the node no longer has. One that stays
  * after a failure is empty, and does no harm. */
 static void drop_unused_outboxes(struct node *node, const struct model_schema *before)
@@ -790,13 +805,13 @@ static void drop_unused_outboxes(struct node *node, const struct model_schema *b
                                           .table_id = outbox->id};
         if (!model_schema_table_by_id(schema, table->id) &&
             model_schema_table_by_id(schema, outbox->id))
-            (void)change_schema_now(node, &drop, NULL);
+            (void)!nodei_change_local_schema(node, &drop, false, NULL);
         model_schema_release(schema);
     }
 }
 
-static int change_schema_now(struct node *node, const struct model_change *requested,
-                             struct base_err *err)
+int nodei_change_local_schema(struct node *node, const struct model_change *requested,
+                              bool is_prepared, struct base_err *err)
 {
     struct model_schema *after;
 
@@ -809,6 +824,8 @@ static int change_schema_now(struct node *node, const struct model_change *reque
             ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
             : model_change_check_guardrails(node->schema, change,
                                             nodei_settings_forbidden_changes(&node->settings), err);
+    if (rc == BASE_OK && !is_prepared && nodei_prepared_pins_schema(node))
+        rc = base_err_set(err, BASE_E_STALE, "a transaction is changing the schema");
 
     /* A migration copies values and then drops or truncates their source, which may be a column, a
      * table or a keyspace. A schema change is durable at once, so the copies must be too. */
@@ -851,9 +868,11 @@ static bool relinks_outbox(struct node *node, const struct model_change *change)
  * outbox, which must not happen during another commit. */
 static int change_schema(struct node *node, const struct model_change *change, struct base_err *err)
 {
+    BASE_TRY(nodei_await_prepared(node, false, err));
+
     const bool relinks = relinks_outbox(node, change);
     if (change->kind != MODEL_CHANGE_TABLE_TRUNCATE && !relinks)
-        return change_schema_now(node, change, err);
+        return nodei_change_local_schema(node, change, false, err);
 
     struct nodei_commit locked;
     nodei_commit_init_table(&locked, relinks ? change->table_new->id : change->table_id);
@@ -861,7 +880,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
 
     int rc = nodei_commit_announce(node, NULL, &locked, err);
     if (rc == BASE_OK || rc == BASE_E_CLOSED) /* the change reports a new owner as STALE */
-        rc = change_schema_now(node, change, err);
+        rc = nodei_change_local_schema(node, change, false, err);
     return nodei_commit_end(node, NULL, &locked, rc);
 }
 
@@ -870,6 +889,7 @@ static int change_schema(struct node *node, const struct model_change *change, s
 static int call_logs(struct node_session *session, struct node_log_call *calls, size_t count,
                      struct base_err *err)
 {
+    BASE_TRY(nodei_check_prepared(session->node, err));
     for (size_t i = 0; i < count; i++) {
         BASE_TRY(nodei_store_enter(session, err));
         struct node_log_call *call = &calls[i];
@@ -894,6 +914,7 @@ const struct node_backend nodei_backend_local = {
     .transact = transact,
     .commit_spill = commit_spill,
     .update_txn = update_txn,
+    .settle = nodei_prepared_settle,
     .sync = nodei_sync_store,
     .read = read_from_store,
     .release_stream = release_read,

@@ -72,6 +72,10 @@ BASE_MUST int nodei_evaluate_and_write(struct node_session *session,
  * materialized view updates. */
 BASE_MUST int nodei_store_write(struct node_session *session, struct base_slice mutations,
                                 size_t mutation_count, bool durable, struct base_err *err);
+/* Applies a schema change to a standalone store, without locking a table. Returns STALE if a
+ * prepared transaction has reserved the next change, unless `is_prepared` says that this is it. */
+BASE_MUST int nodei_change_local_schema(struct node *node, const struct model_change *change,
+                                        bool is_prepared, struct base_err *err);
 /* Writes `spec` to a standalone store, in one group with the materialized view updates that it
  * causes. */
 BASE_MUST int nodei_write_with_views(struct node_session *session, const struct model_write *spec,

@@ -13,6 +13,7 @@
 #include "node/backend/backends.h"
 #include "node/client.h"
 #include "node/core/core.h"
+#include "node/prepared/owner.h"
 #include "node/serial/commit_order.h"
 #include "replication/replication.h"
 
@@ -186,6 +187,7 @@ static int build_remaining(struct node_session *session, const struct model_sche
         return BASE_OK;
 
     wait_for_earlier_writes(session->node, schema);
+    BASE_TRY(nodei_await_prepared(session->node, true, err));
     p->found.done = false;
     session->backend.write_epoch = schema->epoch;
     int rc = BASE_OK;

@@ -269,6 +269,7 @@ static uint64_t digest_config(const struct node_config *config, const struct ide
 static void free_node(struct node *node)
 {
     base_buf_fini(&node->fingerprint.paths);
+    free(node->prepared);
     free(node->dir);
     free(node->location);
     base_free_secret(node->password);

@@ -81,6 +81,7 @@ struct nodei_shared_state {
     /* 1 + slow_query_log_timeout in nanoseconds, or 0 if it is unknown. An owner sets it before it
      * accepts clients, and the memory of a release before 0.6.0 lacks it. */
     _Atomic uint64_t slow_timeout;
+    _Atomic uint64_t prepared_id; /* of the prepared transaction (node/prepared/), or 0 */
 };
 
 /* Operations that are forwarded when another process owns the directory (node/ipc/client.c). The
@@ -238,6 +239,10 @@ struct node {
     /* These are set once the process has had a standalone store open (node/serial/conflict/). */
     struct nodei_conflicts *conflicts;
     const struct node_backend *store_backend; /* equals `backend` while it still has */
+    /* The owner's record of a prepared transaction (node/prepared/owner.c), and the function that
+     * settles it if its writer has gone. */
+    struct nodei_prepared *prepared;
+    void (*poll_prepared)(struct node *node);
     struct cat_identity identity;
     struct base_mono_ns started;
     struct nodei_timestamps timestamps;

@@ -400,6 +400,16 @@ static int sync_at_owner(struct node_session *session, bool flushes, struct base
     return call_for_status(session->node, &part, 1, true, err);
 }
 
+static int settle_at_owner(struct node_session *session, uint64_t id, uint8_t verdict,
+                           struct base_err *err)
+{
+    uint8_t request[] = {NODEI_REQUEST_SETTLE, [1 + sizeof id] = verdict};
+    base_put_le64(request + 1, id);
+    const struct base_slice part = {request, sizeof request};
+
+    return call_for_status(session->node, &part, 1, true, err);
+}
+
 /* Availability. */
 
 static int check_available_at_owner(struct node_session *session, const struct model_table *table,
@@ -800,6 +810,7 @@ const struct node_backend nodei_backend_attached = {
     .transact = transact_at_owner,
     .commit_spill = commit_spill_at_owner,
     .update_txn = nodei_update_txn_at_owner,
+    .settle = settle_at_owner,
     .sync = sync_at_owner,
     .read = read_from_owner,
     .submit_reads = submit_reads,

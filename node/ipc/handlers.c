@@ -19,6 +19,7 @@
 #include "node/client.h"
 #include "node/core/parts.h"
 #include "node/core/sizes.h"
+#include "node/prepared/owner.h"
 #include "node/query/query.h"
 #include "node/session/estimates.h"
 #include "node/session/session.h"
@@ -448,6 +449,7 @@ static int handle_admin(struct nodei_handler *handler, struct base_reader *in, s
         ok = get_text(in, &args[count++]);
     if (!ok)
         return base_err_set(err, BASE_E_CORRUPT, "malformed command arguments");
+    (void)!nodei_check_prepared(handler->node, NULL); /* a command must work without the file */
     node_session_on_interrupt(handler->session, is_admin_abandoned, handler);
     struct node *node = handler->session->node;
     const int rc =
@@ -485,6 +487,17 @@ static int handle_slow_statement(struct nodei_handler *handler, const struct bas
     return BASE_OK;
 }
 
+static int handle_settle(struct nodei_handler *handler, struct base_reader *in,
+                         struct base_err *err)
+{
+    uint64_t id;
+    uint8_t verdict;
+    if (!base_get_u64le(in, &id) || !base_get_u8(in, &verdict))
+        return base_err_set(err, BASE_E_CORRUPT, "settle: truncated request");
+    return handler->backend->settle ? handler->backend->settle(handler->session, id, verdict, err)
+                                    : BASE_OK;
+}
+
 int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in,
                            struct base_buf *out, struct base_err *err)
 {
@@ -520,6 +533,8 @@ int nodei_dispatch_request(struct nodei_handler *handler, struct base_reader *in
         return nodei_handle_commit_spill(handler, in, err);
     case NODEI_REQUEST_CHANGE_LOGS:
         return handle_log_calls(handler, in, out, err);
+    case NODEI_REQUEST_SETTLE:
+        return handle_settle(handler, in, err);
     case NODEI_REQUEST_SYNC:
         return handler->backend->sync(handler->session, base_reader_left(in) && *in->next, err);
     case NODEI_REQUEST_SLOW_STATEMENT:

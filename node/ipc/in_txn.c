@@ -3,8 +3,8 @@
  *
  * The request consists of:
  *  - the id of the client process and the busy timeout in nanoseconds, as varints
- *  - a reserved varint, which release 0.5.0 used for an epoch. Processes of all releases since
- *    0.7.0 may share a directory and expect it, so removing it needs a new NODEI_IPC_VERSION.
+ *  - the ID under which a commit is only to be prepared, or 0, as a varint. An owner that cannot
+ *    prepare ignores it, and commits.
  *  - u8 1 and the session's struct nodei_txn_state, or u8 0. The state is a varint for each number,
  *    in the order of get_state(), and the read set (varint length, bytes).
  *  - a request of another type, or nothing for node_backend.update_txn
@@ -20,13 +20,13 @@
 #include "node/ipc/call.h"
 #include "node/serial/conflict/conflict.h"
 
-enum { RESERVED = 0, TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
+enum { TRAILER_LEN = 9, PARTS_MAX = 8, RESEND_PAUSE_US = 1000 };
 
 /* The owner's side. */
 
 /* The part of a request that precedes the read set. */
 struct head {
-    uint64_t client_id, busy_timeout_ns;
+    uint64_t client_id, busy_timeout_ns, prepared_id;
     uint8_t has_state;
     struct nodei_txn_state state;
 };
@@ -54,11 +54,10 @@ static bool get_state(struct base_reader *in, struct nodei_txn_state *state)
 /* Reads the head that follows the request's type. Returns false if it is malformed. */
 static bool get_head(struct base_reader *in, struct head *head)
 {
-    uint64_t reserved;
     *head = (struct head){0};
     return base_get_varint(in, &head->client_id) && head->client_id &&
            base_get_varint(in, &head->busy_timeout_ns) && head->busy_timeout_ns <= UINT64_MAX / 2 &&
-           base_get_varint(in, &reserved) && base_get_u8(in, &head->has_state) &&
+           base_get_varint(in, &head->prepared_id) && base_get_u8(in, &head->has_state) &&
            (!head->has_state || get_state(in, &head->state));
 }
 
@@ -113,11 +112,13 @@ int nodei_handle_in_txn(struct nodei_handler *handler, struct base_reader *in, s
         return base_err_set(err, BASE_E_CORRUPT, "transaction: malformed request");
     session->serial.client_id = head.client_id;
     session->serial.busy_timeout_ns = head.busy_timeout_ns;
+    session->serial.prepared_id = head.prepared_id;
     atomic_store(&handler->client_id, head.client_id);
 
     const bool has_trailer = head.has_state && !(state->flags & NODEI_TXN_OMITS_READS);
     const int rc = execute(handler, head.has_state ? state : NULL, in, out, err);
     session->serial.busy_timeout_ns = NODEI_BUSY_TIMEOUT_DEFAULT_NS;
+    session->serial.prepared_id = 0;
     handler->may_have_snapshots |= head.has_state;
     if (rc != BASE_OK || !has_trailer)
         return rc;
@@ -142,7 +143,7 @@ struct base_slice nodei_put_txn_head(const struct node_session *session,
 
     *p++ = NODEI_REQUEST_IN_TXN;
     p = base_put_varint(base_put_varint(p, a->client_id), timeout_ns);
-    *p++ = RESERVED;
+    p = base_put_varint(p, session->serial.prepared_id);
     *p++ = state != NULL;
     if (state) {
         const uint64_t numbers[] = {

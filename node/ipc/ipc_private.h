@@ -54,6 +54,7 @@ enum nodei_ipc_request {
      * responses, as far as they succeed and fit. Each request is preceded by its length as a
      * varint, and each body by its length as le32. */
     NODEI_REQUEST_PAGES,
+    NODEI_REQUEST_SETTLE, /* ID le64, verdict u8 -> empty (node_backend.settle) */
 };
 enum {
     NODEI_WRITE_LOGGED = 1,       /* flags of NODEI_REQUEST_WRITE; this one is model_write.logged */

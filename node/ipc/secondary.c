@@ -29,6 +29,7 @@
 #include "node/core/progress.h"
 #include "node/ipc/ipc_private.h"
 #include "node/os/os.h"
+#include "node/prepared/owner.h"
 #include "node/serial/conflict/conflict.h"
 #include "ring/members.h"
 
@@ -293,6 +294,8 @@ static int try_load(struct nodei_secondary *s, const struct node *reader, struct
         rc = base_err_set(err, BASE_E_STALE, "the catalog changed");
     if (rc == BASE_OK && !s->is_idle)
         rc = lsm_log_copy_replay(log, s->node->store, err);
+    if (rc == BASE_OK)
+        rc = nodei_prepared_open(s->node, err);
 
     *retry = (changed || !s->is_idle) && (rc == BASE_E_STALE || rc == BASE_E_CORRUPT ||
                                           rc == BASE_E_NOTFOUND || rc == BASE_E_BUSY);

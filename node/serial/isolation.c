@@ -721,3 +721,30 @@ int nodei_end_isolated_commit(struct node_session *session, int rc)
     isolation->rival_bound_us = 0;
     return rc;
 }
+
+int nodei_lock_held_reads(struct node_session *session, struct base_err *err)
+{
+    struct nodei_txn_state *state = session->serial.txn_state;
+    if (!state || !session->serial.isolation->holds.count)
+        return BASE_OK;
+
+    if (state->scope == NODEI_LOCK_NOTHING)
+        state->scope = NODEI_LOCK_PARTITIONS;
+    return node_session_advance_snapshot(session, err);
+}
+
+void nodei_follow_own_commit(struct node_session *session)
+{
+    struct nodei_txn_state *state = session->serial.txn_state;
+    session->serial.commit_count++;
+    if (!state || !session->serial.isolation->holds.count)
+        return;
+
+    /* The reads are still locked, so only that commit has changed them. The tracker must not
+     * run SQL here. */
+    const struct node_tracker *tracker = session->tracker;
+    session->tracker = NULL;
+    state->validated_len = 0;
+    (void)nodei_end_isolated_commit(session, update_owner(session, NODEI_TXN_ADVANCES, NULL));
+    session->tracker = tracker;
+}

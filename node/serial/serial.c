@@ -51,7 +51,12 @@ static int commit(struct node_session *session, const struct node_write_request 
 {
     BASE_ASSERT(!session->checked.record); /* invariant 1 of node/session/protocol.c */
     BASE_TRY(nodei_begin_isolated_commit(session, is_last, err));
-    return nodei_end_isolated_commit(session, nodei_txn_send(session, write, err));
+    const int rc = nodei_txn_send(session, write, err);
+    if (session->serial.prepared_id)
+        return rc;
+
+    session->serial.commit_count += rc == BASE_OK;
+    return nodei_end_isolated_commit(session, rc);
 }
 
 const struct nodei_protocol nodei_protocol_serial = {

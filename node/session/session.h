@@ -91,4 +91,11 @@ BASE_MUST int nodei_txn_has_written(struct node_session *session, struct base_uu
 /* Returns a hash that identifies a partition among those of one transaction. */
 uint64_t nodei_hash_partition(struct base_uuid table_id, struct base_slice pkey);
 
+/* Prepared commits (node/serial/isolation.c). */
+
+/* Locks what the session's open statements have read, until its transaction ends. */
+BASE_MUST int nodei_lock_held_reads(struct node_session *session, struct base_err *err);
+/* Then gives those statements a snapshot with the session's commit, which has just been applied. */
+void nodei_follow_own_commit(struct node_session *session);
+
 #endif

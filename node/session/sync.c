@@ -12,6 +12,7 @@
 #include "node/client.h"
 #include "node/cluster/cluster.h"
 #include "node/core/core.h"
+#include "node/serial/conflict/conflict.h"
 #include "replication/replication.h"
 
 /* Flushes the tables whose writes bypass the commit log. The session has entered the store. */
@@ -45,7 +46,7 @@ int nodei_sync_store(struct node_session *session, bool flushes, struct base_err
     return rc;
 }
 
-int node_sync(struct node_session *session, struct base_err *err)
+static int sync_directory(struct node_session *session, bool flushes, struct base_err *err)
 {
     struct node *node = session->node;
     if (node->temporary || node->coordinator_only || atomic_load(&node->is_reader))
@@ -55,10 +56,28 @@ int node_sync(struct node_session *session, struct base_err *err)
     int rc;
     do {
         backend = node->backend;
-        rc = backend->sync(session, session->needs_flush, err);
+        rc = backend->sync(session, flushes, err);
     } while (rc == BASE_E_CLOSED && backend != node->backend);
 
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "sync %s", node->dir);
+}
+
+int node_sync(struct node_session *session, struct base_err *err)
+{
+    return sync_directory(session, session->needs_flush, err);
+}
+
+int node_sync_log(struct node_session *session, struct base_err *err)
+{
+    return sync_directory(session, false, err);
+}
+
+bool node_count_commits(const char *dir, const struct node_session *own, uint64_t *sum)
+{
+    uint64_t number;
+    const bool is_known = nodei_last_writes_read(dir, &number);
+    *sum += number - (own ? own->serial.commit_count : 0);
+    return is_known && (!own || node_is_standalone(own->node));
 }
 
 struct cluster_sync {

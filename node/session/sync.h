@@ -4,6 +4,7 @@
 #define NODE_SESSION_SYNC_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
@@ -17,11 +18,18 @@ struct node_session;
  * The wait cannot be interrupted, and calls none of the session's callbacks. Returns the store's
  * error, such as IO or NOSPACE; the writes are then applied, but may not survive a power loss. */
 BASE_MUST int node_sync(struct node_session *session, struct base_err *err);
+/* Works like node_sync(), but flushes no table. Concurrent callers share a sync. */
+BASE_MUST int node_sync_log(struct node_session *session, struct base_err *err);
 
 /* Works like node_sync(), and in a Ringlet cluster also waits until every live member has synced.
  * A member that fails to do so within its timeout causes an error. Over cassandra:// it does
  * nothing, because the protocol has no such request. */
 BASE_MUST int node_sync_cluster(struct node_session *session, struct base_err *err);
+
+/* Adds a number to *sum that changes with each commit to the standalone store in `dir`, except with
+ * those of the session `own`, which may be NULL. The store need not be open or exist. Returns false
+ * if the store may change although the number does not. */
+bool node_count_commits(const char *dir, const struct node_session *own, uint64_t *sum);
 
 /* The following functions are for a client of a cluster, over http:// or cassandra://. */
 

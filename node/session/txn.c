@@ -102,12 +102,14 @@ static int apply_buffer(struct node_session *session, enum occasion occasion, st
         .durable = txn->durable,
         .order = {NODEI_ORDER_BY_CLOCK | (txn->needs_empty_table ? NODEI_ORDER_NEEDS_EMPTY : 0),
                   base_slice(txn->given, txn->given_count)}};
-    const int rc = nodei_get_protocol(session)->commit(session, &write, occasion == AT_COMMIT, err);
+    const bool prepares = session->serial.prepared_id != 0;
+    const int rc = nodei_get_protocol(session)->commit(session, &write,
+                                                       occasion == AT_COMMIT && !prepares, err);
 
     /* The buffer stays only if it may be sent again (invariant 2). */
     if (rc != BASE_OK && txn->counts)
         node_forbid_resending(session, rc, err);
-    if (rc == BASE_OK || txn->aborted)
+    if ((rc == BASE_OK && !prepares) || txn->aborted)
         nodei_txn_discard_writes(session);
     if (rc == BASE_E_OVERLOADED && txn->aborted) /* that code would invite a retry */
         return nodei_check_not_aborted(session, err);

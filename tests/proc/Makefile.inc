@@ -22,6 +22,7 @@ script_tests += \
 	tests/proc/cluster_reads_test \
 	tests/proc/cluster_run_test \
 	tests/proc/commit_order_test \
+	tests/proc/one_commit_test \
 	tests/proc/concurrent_ddl_test \
 	tests/proc/database_salvage_test \
 	tests/proc/database_store_test \
@@ -189,6 +190,7 @@ EXTRA_DIST += \
 	tests/proc/memory_workloads.py \
 	tests/proc/multiprocess_test \
 	tests/proc/native.py \
+	tests/proc/commit_moments.py \
 	tests/proc/power_cut_test \
 	tests/proc/power_disk.py \
 	tests/proc/security \

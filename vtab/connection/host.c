@@ -16,6 +16,7 @@
 #include "model/row/multicell.h"
 #include "node/session/estimates.h"
 #include "server/server.h"
+#include "vtab/connection/decision.h"
 #include "vtab/connection/forecaster.h"
 #include "vtab/connection/txn.h"
 #include "vtab/pages/dispatch.h"
@@ -103,7 +104,7 @@ static void site_close(struct vtabi_site *site)
     site->spare_read_count = 0;
     site->session = NULL;
     site->node = NULL;
-    site->is_recovered = false;
+    site->is_recovered = site->has_followed = false;
 }
 
 static void site_free(struct vtabi_site *site)
@@ -447,6 +448,15 @@ static bool is_store_of(const struct vtabi_site *site, const char *schema)
     return vtabi_is_same_directory(path, site->dir);
 }
 
+const char *vtabi_site_get_schema(const struct vtabi_site *site)
+{
+    const char *schema;
+    for (int i = 2; (schema = vtabi_get_schema_name(site->host->db, i)); i++)
+        if (is_store_of(site, schema))
+            return schema;
+    return "main";
+}
+
 /* Returns the name of the database that makes the site read-only, or NULL (rules 1 and 2 above).
  * The store of a writable database file is writable even if the main database is not. */
 static const char *find_read_only_schema(const struct vtabi_site *site)
@@ -563,7 +573,7 @@ static int open_session(struct vtabi_site *site, const struct node_config *confi
 
     enum { FRESH_ESTIMATES_MS = 250 };
     node_refresh_estimates(session, FRESH_ESTIMATES_MS);
-    return BASE_OK;
+    return vtabi_decision_follow(site, err);
 }
 
 int vtabi_site_open(struct vtabi_site *site, const struct node_option *options, size_t option_count,
@@ -571,8 +581,10 @@ int vtabi_site_open(struct vtabi_site *site, const struct node_option *options, 
 {
     struct stat st;
 
-    if (site->node && !node_is_forked(site->node))
+    if (site->node && !node_is_forked(site->node)) {
+        BASE_TRY(vtabi_decision_follow(site, err));
         return node_refresh_schema(site->session, false, err);
+    }
     if (site->temporary && site->creator != getpid())
         return base_err_set(err, BASE_E_CLOSED,
                             "the tables of this in-memory database were opened before fork(): open "

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "node/client.h"
+#include "node/prepared/prepare.h"
 #include "node/serial/isolation.h"
 #include "vtab/sqlite/boundary.h"
 #include "vtab/sqlite/grouping.h"
@@ -94,6 +95,14 @@ struct vtabi_site {
     struct vtabi_drop *drops; /* the tables of a mirror that COMMIT deletes (vtab/schema/drops.h) */
     struct base_buf copied_ids; /* array of struct base_uuid: those that it has ever copied */
     bool is_recovered;          /* vtabi_owned_recover() has run */
+    /* The atomic commit with a file (decision.h). The name is valid until the commit ends. */
+    const char *deciding_schema;
+    struct node_preparation preparation;
+    bool has_followed;             /* it has looked for a transaction that was discarded */
+    sqlite3_int64 changes_at_join; /* sqlite3_total_changes64() when its transaction began */
+    struct vtabi_pragma_watch *syncing_watch; /* is to sync its store (pragmas.h), or NULL */
+    struct vtabi_step *steps; /* its schema changes, newest first (vtab/schema/steps.h) */
+    bool has_drafts;          /* some of them alter tables that the store still has unaltered */
 };
 
 /* What only some kinds of store can do. */
@@ -120,6 +129,8 @@ static inline bool vtabi_site_can(const struct vtabi_site *site, enum vtabi_capa
 {
     if (capability == VTABI_OWN_TABLES || capability == VTABI_ALTER_LOCALLY)
         return node_is_standalone(site->node);
+    if (site->has_drafts && (capability == VTABI_FILTER_ROWS || capability == VTABI_RANK_ROWS))
+        return false;
     return capability == VTABI_PREPARE_CQL ? !node_is_foreign(site->node)
                                            : !node_is_cql_only(site->node);
 }
@@ -170,6 +181,7 @@ struct vtabi_host {
     struct vtabi_plan_history *histories; /* a cache that xBestIndex allocates, or NULL */
     struct cursor *cursors;               /* the open cursors of all tables */
     struct vtabi_forecaster *forecaster;  /* what predicts the lookups of joins, or NULL */
+    uint64_t signs_of_change;             /* see vtabi_may_have_changed_files() */
     struct vtabi_write_cache writes;
     struct vtabi_grouping grouping; /* whether GROUP BY and DISTINCT can do without sorting */
     struct vtab_row_counts row_counts;
@@ -257,6 +269,8 @@ BASE_MUST int vtabi_suggest_connect(const struct vtabi_site *site, int rc, struc
 
 #define VTABI_PATH_SIZE 4096
 #define VTABI_STORE_SUFFIX "-ringlet" /* of the data directory beside a database file */
+/* Returns the attached database beside which the site's directory is, or else "main". */
+const char *vtabi_site_get_schema(const struct vtabi_site *site);
 /* Returns READONLY if the connection may not change the site's store or cluster. */
 BASE_MUST int vtabi_check_writable(const struct vtabi_site *site, struct base_err *err);
 /* Works like vtabi_check_writable(), but ignores PRAGMA query_only. Use it for statements to which

@@ -20,9 +20,9 @@
  * 5. No table is notified of a read-only transaction, but its recorded reads must be discarded when
  *    it ends. A sentinel detects that: a lock on a private database, which SQLite releases at the
  *    end (vtab/sqlite/boundary.h).
- * 6. SQLite commits its files after the last xSync. If it has changed one, it may have deleted the
- *    only durable copy of the rows that were just applied, so a write barrier syncs the stores
- *    first (vtab/sqlite/write_barrier.h, tests/proc/power_cut_test). */
+ * 6. SQLite commits its files after the last xSync. If it has changed one, an embedded store only
+ *    prepares the batch (decision.h). Rows that were stored earlier may have their only other copy
+ *    in that file, so a write barrier syncs the stores first (vtab/sqlite/write_barrier.h). */
 #include "vtab/connection/txn.h"
 
 #include <stdio.h>
@@ -32,7 +32,9 @@
 #include "node/conditional/dependencies.h"
 #include "node/session/outcome.h"
 #include "node/session/sync.h"
+#include "vtab/connection/decision.h"
 #include "vtab/connection/mixed.h"
+#include "vtab/connection/pragmas.h"
 #include "vtab/schema/aliases.h"
 #include "vtab/schema/drops.h"
 #include "vtab/schema/owned.h"
@@ -182,6 +184,7 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
         site->synced_count = 0;
         site->sync_round = 1;
         site->savepoint_count = 0;
+        site->changes_at_join = sqlite3_total_changes64(site->host->db);
         site->isolation = NODE_ISOLATION_NONE;
         site->has_updated = site->has_cql_write = site->has_conditional_insert = false;
         site->defers_inserts = site->has_nested_write = false;
@@ -210,6 +213,8 @@ void vtabi_txn_leave(struct vtabi_table *table)
         site->synced_count--;
 
     if (--site->joined_count == 0 && site->session && !node_is_forked(site->node)) {
+        vtabi_decision_finish(site, false); /* if SQLite has not reported the end */
+        vtabi_pragmas_end_transaction(site);
         node_txn_end(site->session);
         vtabi_drops_clear(site);
         forget_counter_reads(site);
@@ -363,6 +368,15 @@ static bool may_write_namesake(const struct vtabi_table *table)
             sqlite3_txn_state(db, other) == SQLITE_TXN_WRITE)
             return true;
     return false;
+}
+
+bool vtabi_txn_is_one_write(const struct vtabi_site *site)
+{
+    const struct vtabi_table *table = site->host->tables;
+    while (table && !(table->joined && table->site == site))
+        table = table->next;
+    return table && site->changes_at_join == sqlite3_total_changes64(site->host->db) &&
+           vtabi_table_classify_write(table).is_direct && !may_write_namesake(table);
 }
 
 int vtabi_txn_prepare_conditional_insert(const struct vtabi_table *table, int conflict,
@@ -595,7 +609,10 @@ const struct node_tracker vtabi_txn_tracker = {.choose_isolation = choose_isolat
 int vtabi_txn_prepare_cql_write(struct vtabi_site *site, struct base_err *err)
 {
     BASE_TRY(vtabi_mixed_check_write(site, false, err));
-    const bool must_join = !site->joined_count && (!sqlite3_get_autocommit(site->host->db) ||
+    sqlite3 *db = site->host->db;
+    const bool may_be_decided = !site->temporary && vtabi_site_can(site, VTABI_OWN_TABLES) &&
+                                sqlite3_txn_state(db, NULL) == SQLITE_TXN_WRITE;
+    const bool must_join = !site->joined_count && (!sqlite3_get_autocommit(db) || may_be_decided ||
                                                    vtabi_writes_database(site->host));
     if (must_join)
         BASE_TRY(vtabi_txn_enlist(site, err));
@@ -606,9 +623,9 @@ int vtabi_txn_prepare_cql_write(struct vtabi_site *site, struct base_err *err)
 int vtabi_txn_finish_cql_write(struct vtabi_site *site, struct base_err *err)
 {
     const bool may_change_file = sqlite3_txn_state(site->host->db, NULL) == SQLITE_TXN_WRITE;
-    if (may_change_file && !site->joined_count)
-        return node_sync(site->session, err);
-    return BASE_OK;
+    if (site->joined_count)
+        return BASE_OK;
+    return may_change_file ? node_sync(site->session, err) : vtabi_sync_if_full(site, false, err);
 }
 
 /* Keeps the site in the transaction if `table`, which is about to be dropped, is its only
@@ -728,8 +745,9 @@ static int apply_writes(struct vtabi_site *site, struct base_err *err)
     }
 
     const bool has_writes = node_txn_has_writes(site->session);
-    BASE_TRY(node_txn_apply(site->session, err));
-    site->has_stored |= has_writes;
+    BASE_TRY(site->deciding_schema ? vtabi_decision_prepare(site, err)
+                                   : node_txn_apply(site->session, err));
+    site->has_stored |= has_writes && !node_txn_has_writes(site->session);
 
     /* The writes come first, because they may hold the rows of a table that is dropped. */
     if (site->drops)
@@ -770,11 +788,15 @@ static int commit_site(struct vtabi_site *site, struct base_err *err)
     BASE_ASSERT(site->synced_count == site->joined_count); /* README.md, invariant 4 */
 
     /* Applied writes cannot be undone, so whatever may refuse the commit comes first. */
+    BASE_TRY(vtabi_decision_cancel(site, err)); /* COMMIT may be retried (fact 2) */
     BASE_TRY(check_rebuilds(site->host, err));
     BASE_TRY(vtabi_owned_prepare_commit(site, err));
     BASE_TRY(vtabi_txn_lock_files(site->host, err));
 
+    vtabi_decision_choose(site);
     BASE_TRY(vtabi_mixed_commit(site, apply_writes, err));
+    if (!site->preparation.id && (site->has_updated || site->has_cql_write))
+        BASE_TRY(vtabi_sync_if_full(site, true, err));
 
     BASE_TRY(vtabi_owned_mark_drops(site, err));
     return order_commits(site, err);
@@ -792,6 +814,16 @@ static bool await_rerun(struct vtabi_table *table, int rc)
     const struct vtabi_write_facts facts = vtabi_table_classify_write(table);
     return facts.is_direct && !facts.has_results &&
            node_txn_await_rerun(site->session, table->rerun_count);
+}
+
+/* Withdraws what all sites have prepared for a COMMIT that has failed with `rc`. After BUSY, the
+ * transaction would otherwise go on with their locks. */
+static int cancel_commit(const struct vtabi_host *host, int rc)
+{
+    for (struct vtabi_site *site = host->sites; site; site = site->next)
+        if (vtabi_decision_cancel(site, NULL) != BASE_OK && rc == BASE_E_BUSY)
+            rc = BASE_E_IO;
+    return rc;
 }
 
 int vtabi_txn_sync(sqlite3_vtab *vtab)
@@ -817,7 +849,9 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
         return vtabi_report_status(
             vtab, base_err_set(&err, BASE_E_CLOSED, "this connection was opened before fork()"),
             &err);
-    const int rc = commit_site(site, &err);
+    int rc = commit_site(site, &err);
+    if (rc != BASE_OK)
+        rc = cancel_commit(site->host, rc);
     table->rerun_count = await_rerun(table, rc) ? table->rerun_count + 1 : 0;
     if (table->rerun_count)
         return SQLITE_SCHEMA;
@@ -832,6 +866,8 @@ int vtabi_txn_sync(sqlite3_vtab *vtab)
  * while the transaction still has its locks. */
 static void leave_ended_transaction(struct vtabi_table *table, bool is_committed)
 {
+    if (table->joined && !node_is_forked(table->site->node))
+        vtabi_decision_finish(table->site, is_committed);
     if (table->joined && table->site->joined_count == 1)
         vtabi_owned_end_transaction(table->site, is_committed);
     table->is_new &= !(is_committed && table->wrote);

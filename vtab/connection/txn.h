@@ -26,6 +26,9 @@ void vtabi_txn_note_counter_read(struct vtabi_table *table);
 /* Takes the exclusive locks that SQLite needs to commit its files, so that no reader can make it
  * fail later. Returns BUSY after the busy timeout. */
 BASE_MUST int vtabi_txn_lock_files(struct vtabi_host *host, struct base_err *err);
+/* Returns true if the transaction that is committing is known to consist of one statement, which
+ * writes a table of the site and nothing else. */
+bool vtabi_txn_is_one_write(const struct vtabi_site *site);
 /* Notes that a CREATE of the table, or a statement that copies rows from or to it, has failed.
  * SQLite's own tables would not have failed, so a script may go on to drop the original. */
 void vtabi_txn_note_failed_copy(const struct vtabi_table *table);
@@ -61,10 +64,11 @@ BASE_MUST int vtabi_txn_check_cluster_alias(const struct vtabi_table *table, str
  * holds would never be committed, so the site joins the transaction through ringlet_enlist. */
 BASE_MUST int vtabi_txn_prepare_drop(const struct vtabi_table *table, struct base_err *err);
 /* Prepares for a write by ringlet_cql. Inside BEGIN, and in a statement that writes a replicated
- * database, the write is deferred until the commit. */
+ * database or a file beside an embedded store, the write is deferred until the commit. */
 BASE_MUST int vtabi_txn_prepare_cql_write(struct vtabi_site *site, struct base_err *err);
 /* Call this after a CQL statement that may have written. If the site will get no xSync, but the
- * surrounding statement or transaction may change a database file, it syncs the store. */
+ * surrounding statement or transaction may change a database file, it syncs the store. It also
+ * applies PRAGMA synchronous. */
 BASE_MUST int vtabi_txn_finish_cql_write(struct vtabi_site *site, struct base_err *err);
 /* Chooses how a conditional INSERT into the bound table is protected from concurrent ones. Returns
  * INVALID if the transaction cannot have the protection that the definition requires. Under

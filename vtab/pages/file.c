@@ -803,6 +803,11 @@ int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err)
     return pages_confirm_turn(get_connection(file), err);
 }
 
+void vtabi_file_renew_data_version(struct vtabi_file *file)
+{
+    file->has_stale_cache |= file->is_polled;
+}
+
 void vtabi_file_note_committed_rows(struct vtabi_file *file)
 {
     file->has_committed_rows = true;

@@ -73,6 +73,7 @@ struct vtabi_file {
     bool defers_turn; /* SQLite has the RESERVED lock, but no turn has been taken (file.c) */
     /* SQLite's cache has pages that the file lacks, or lacks some that it has. */
     bool has_stale_cache;
+    bool is_polled;       /* the application reads PRAGMA data_version */
     bool was_shown_empty; /* the latest SHARED lock showed no pages */
     bool has_first_pages; /* a later one has shown some, and no write has begun since */
     bool is_in_check; /* the reads come from the private connections of `check`, not from `db` */

@@ -1,6 +1,7 @@
 /* The pragmas of a replicated database (docs/reference/ordinary-tables.md). SQLite offers each one
  * to the file when it prepares the statement. A handler returns NOTFOUND to leave it to SQLite. */
 #include "vtab/pages/pages_private.h"
+#include "vtab/sqlite/changed_files.h"
 #include "vtab/sqlite/peek.h"
 
 #define MIB ((size_t)1 << 20)
@@ -135,6 +136,8 @@ int vtabi_file_run_pragma(struct vtabi_file *file, char **arguments)
     };
 
     struct pragma pragma = {.file = file, .name = arguments[1], .value = arguments[2]};
+    file->is_polled |= file->db && vtabi_is_polling(*file->db, pragma.name);
+
     int rc = BASE_E_NOTFOUND;
     for (size_t i = 0; i < BASE_COUNT(handlers); i++)
         if (sqlite3_stricmp(pragma.name, handlers[i].name) == 0)

@@ -89,6 +89,8 @@ bool vtabi_file_has_checked_schema(const struct vtabi_file *file);
 bool vtabi_file_checks_durability(const struct vtabi_file *file);
 /* Calls pages_confirm_turn() for a file in a write transaction. */
 BASE_MUST int vtabi_file_confirm_turn(struct vtabi_file *file, struct base_err *err);
+/* Makes PRAGMA data_version change, if the application reads it. Call it for a new snapshot. */
+void vtabi_file_renew_data_version(struct vtabi_file *file);
 /* Records that the current transaction has committed rows of partitioned tables. If the file's own
  * commit then fails, the result is VTABI_IOERR_PARTIAL_COMMIT. */
 void vtabi_file_note_committed_rows(struct vtabi_file *file);

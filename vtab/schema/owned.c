@@ -42,10 +42,7 @@ struct vtabi_owned_changes {
     bool is_in_doubt; /* a COMMIT has failed after xSync since a table in `created` was created */
 };
 
-/* Returns the string that identifies the database that owns tables in the site's store, or NULL
- * if memory is exhausted. A database cannot choose it: it follows from where the file is. The path
- * is relative, so that the file and the store can be moved or copied together. */
-static const char *identify_database(const struct vtabi_site *site, const char *schema,
+const char *vtabi_identify_database(const struct vtabi_site *site, const char *schema,
                                      struct base_arena *arena)
 {
     const char *file = vtabi_get_path(site->host->db, schema);
@@ -76,7 +73,7 @@ const struct model_table *vtabi_owned_find(const struct vtabi_table *table,
     /* A table that this database owns belongs to a later definition, which the connection's
      * snapshot or an older copy of the file does not have. */
     BASE_AUTO_ARENA(arena);
-    const char *owning_db = identify_database(site, table->schema, &arena);
+    const char *owning_db = vtabi_identify_database(site, table->schema, &arena);
     const bool is_copy = owning_db && !node_is_owned_by(found, owning_db);
     return is_copy ? found : NULL;
 }
@@ -138,7 +135,7 @@ static struct vtabi_owned_changes *get_changes(struct vtabi_site *site, const ch
     base_arena_init(&changes->arena);
     base_buf_init(&changes->created, VTABI_BUF_MAX);
     changes->schema = base_arena_strdup(&changes->arena, base_slice_str(schema));
-    changes->owning_db = identify_database(site, schema, &changes->arena);
+    changes->owning_db = vtabi_identify_database(site, schema, &changes->arena);
     if (changes->schema && changes->owning_db)
         return *at = changes;
     free_changes(changes);
@@ -290,7 +287,7 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_site *
 static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vtabi_site *site,
                                 const struct model_table *holder, struct base_arena *arena)
 {
-    const char *owning_db = identify_database(site, table->is_temporary ? "main" : "temp", arena);
+    const char *owning_db = vtabi_identify_database(site, table->is_temporary ? "main" : "temp", arena);
     return owning_db && node_is_owned_by(holder, owning_db);
 }
 
@@ -628,7 +625,7 @@ int vtabi_owned_find_lost_record(struct vtabi_table *table, struct base_err *err
 {
     BASE_AUTO_ARENA(arena);
     struct vtabi_records records;
-    const char *owning_db = identify_database(table->site, table->schema, &arena);
+    const char *owning_db = vtabi_identify_database(table->site, table->schema, &arena);
     const int rc = owning_db
                        ? read_records(table->site, table->schema, owning_db, &arena, &records, err)
                        : base_err_no_memory(err, NULL);
@@ -710,7 +707,7 @@ int vtabi_owned_cancel_drop(struct vtabi_table *table, struct base_err *err)
         return BASE_OK;
 
     BASE_AUTO_ARENA(arena);
-    const char *owning_db = identify_database(table->site, table->schema, &arena);
+    const char *owning_db = vtabi_identify_database(table->site, table->schema, &arena);
     BASE_TRY(owning_db ? node_set_dropping(table->site->node, table->binding->table->id, owning_db,
                                            false, err)
                        : base_err_no_memory(err, NULL));

@@ -5,6 +5,11 @@
 
 #include "vtab/schema/table.h"
 
+/* Returns the string that identifies the database `schema` in the site's store, or NULL if memory
+ * is exhausted. A database cannot choose it: it follows from where the file is. The path is
+ * relative, so that the file and the store can be moved or copied together. */
+const char *vtabi_identify_database(const struct vtabi_site *site, const char *schema,
+                                    struct base_arena *arena);
 /* Returns a version 4 UUID, such as the ID of a new table. */
 struct base_uuid vtabi_make_random_uuid(void);
 /* Creates the CQL table for a definition that names neither a keyspace nor a table, in the
@@ -45,7 +50,7 @@ void vtabi_owned_recover(struct vtabi_site *site, const char *schema);
 /* Reads the registries that the transaction is about to commit. Call it from the last xSync. */
 BASE_MUST int vtabi_owned_prepare_commit(struct vtabi_site *site, struct base_err *err);
 /* Marks the tables that those registries drop, so that they accept no write that the drop would
- * delete. Call it after the transaction's own writes have been applied. */
+ * delete. Call it before the file commits. */
 BASE_MUST int vtabi_owned_mark_drops(struct vtabi_site *site, struct base_err *err);
 /* Removes the mark of a DROP that did not commit from a bound table. Call it from xBegin. */
 BASE_MUST int vtabi_owned_cancel_drop(struct vtabi_table *table, struct base_err *err);

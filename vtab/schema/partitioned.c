@@ -249,6 +249,8 @@ static int verify_snapshot(struct vtabi_partitioned *p, sqlite3_file *file, stru
     struct vtabi_file *main_file = vtabi_file_find(p->host->db, "main");
     if (p->hash <= 1)
         vtabi_file_drop_overlay(main_file);
+    else
+        vtabi_file_renew_data_version(main_file); /* any partitioned row may have changed */
 
     const uint32_t cookie = read_field(file, VTAB_HEADER_COOKIE_AT);
     if (cookie == p->verified_cookie && p->hash == p->verified_hash && !p->lacks_notice)

@@ -4,6 +4,7 @@
 
 #include "base/checksum.h"
 #include "node/client.h"
+#include "node/prepared/prepare.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
@@ -211,6 +212,32 @@ int vtabi_registry_put_notice(sqlite3 *db, const char *schema, struct base_err *
     return vtabi_registry_put(db, schema,
                               make_detached_id(BASE_SLICE_LIT("(notice)"), (struct base_slice){0}),
                               "", true, text, err);
+}
+
+int vtabi_registry_put_decision(sqlite3 *db, const char *schema, const char *path, uint64_t id,
+                                struct base_err *err)
+{
+    char text[64];
+    sqlite3_snprintf(sizeof text, text, NODE_DECISION_FORMAT, (unsigned long long)id);
+    return vtabi_registry_put(db, schema,
+                              make_detached_id(BASE_SLICE_LIT("(commit)"), base_slice_str(path)),
+                              "", true, base_slice_str(text), err);
+}
+
+int vtabi_registry_find_decision(sqlite3 *db, const char *schema, uint64_t id, bool *found,
+                                 struct base_err *err)
+{
+    sqlite3_stmt *pin, *row;
+    *found = false;
+    BASE_TRY(pin_registry(db, schema, &pin, err));
+    if (!pin)
+        return BASE_OK;
+
+    const int rc = vtabi_prepare(
+        db, &row, err, "SELECT 1 FROM \"%w\"." REGISTRY " WHERE node = '" NODE_DECISION_FORMAT "'",
+        schema, (unsigned long long)id);
+    *found = rc == BASE_OK && sqlite3_step(row) == SQLITE_ROW;
+    return vtabi_finalize(db, pin, vtabi_finalize(db, row, rc, err), err);
 }
 
 int vtabi_registry_check_detached(sqlite3 *db, const char *schema,

@@ -53,6 +53,13 @@ BASE_MUST int vtabi_registry_purge(sqlite3 *db, const char *schema, struct base_
  * form of a dropped table's record, with an ID that no table has, and is never removed. */
 BASE_MUST int vtabi_registry_put_notice(sqlite3 *db, const char *schema, struct base_err *err);
 
+/* Records that the file commits the prepared transaction `id` (vtab/connection/decision.h). Each
+ * store has one such record, in the form of the notice, which `path` identifies. */
+BASE_MUST int vtabi_registry_put_decision(sqlite3 *db, const char *schema, const char *path,
+                                          uint64_t id, struct base_err *err);
+BASE_MUST int vtabi_registry_find_decision(sqlite3 *db, const char *schema, uint64_t id,
+                                           bool *found, struct base_err *err);
+
 /* A DROP that leaves the CQL table `name` of the store `node_spec` is recorded, so that a CREATE
  * can refuse to bring its rows back. Such a record has an ID that no table has. Only the newest
  * record is certain to be kept when there are more than a thousand. */

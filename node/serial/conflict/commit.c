@@ -110,6 +110,18 @@ int nodei_commit_announce(struct node *node, struct node_session *session,
                     : base_err_set(err, BASE_E_CLOSED, "ownership of the store has changed");
 }
 
+void nodei_commit_hand_over(struct node *node, struct nodei_commit *from, struct nodei_commit *to)
+{
+    pthread_mutex_lock(&node->conflicts->mutex);
+    *to = *from;
+    to->lock.txn = NULL;
+    to->lock.mutations = to->lock.reads = (struct base_slice){0};
+    to->lock.is_prepared = true;
+    from->lock.number = 0;
+    TAILQ_INSERT_BEFORE(&from->lock, &to->lock, in_queue);
+    pthread_mutex_unlock(&node->conflicts->mutex);
+}
+
 /* Records that an announced commit is visible or has failed. */
 static void settle(struct nodei_conflicts *conflicts, struct nodei_lock *lock)
 {
@@ -122,7 +134,7 @@ static void settle(struct nodei_conflicts *conflicts, struct nodei_lock *lock)
     TAILQ_FOREACH (other, &conflicts->queue, in_queue)
         if (other->number && other->number <= number)
             number = other->number - 1;
-    atomic_store_explicit(&conflicts->settled_number, number, memory_order_release);
+    nodei_last_writes_settle(conflicts, number);
 }
 
 int nodei_commit_end(struct node *node, struct node_session *session, struct nodei_commit *commit,

@@ -102,6 +102,7 @@ struct nodei_lock {
     TAILQ_ENTRY(nodei_lock) in_queue;
     struct nodei_store_txn *txn; /* on whose behalf it is made, or NULL */
     bool is_commit;              /* it ends without any action of a client */
+    bool is_prepared;            /* it is a commit that waits for the decision of a file */
     bool is_granted;
     bool is_stalled;          /* it waits, perhaps indirectly, for a lock that is not a commit's */
     bool may_deadlock;        /* it waits for a transaction that is itself waiting */
@@ -134,6 +135,8 @@ BASE_MUST int nodei_commit_lock(struct node *node, struct node_session *session,
  * nodei_begin_generation(). */
 BASE_MUST int nodei_commit_announce(struct node *node, struct node_session *session,
                                     struct nodei_commit *commit, struct base_err *err);
+/* Gives `to` the locks and the number of a commit that is now prepared. Both must be ended. */
+void nodei_commit_hand_over(struct node *node, struct nodei_commit *from, struct nodei_commit *to);
 /* Releases the locks. If the commit was announced and `rc` is OK, the session's transaction ends or
  * gets a snapshot that includes the commit, as its flags say. Returns `rc`. */
 int nodei_commit_end(struct node *node, struct node_session *session, struct nodei_commit *commit,
@@ -178,6 +181,9 @@ BASE_MUST int nodei_conflicts_open(struct node *node, struct base_err *err);
  * continue the transactions that began under that owner. The directory must have no owner. After a
  * failure, all tables count as changed. (last_writes.c) */
 void nodei_conflicts_copy_last_writes(struct node *node);
+/* Sets *number to that of the last commit to the store in `dir`, or to 0 if there is no store.
+ * Returns false if that commit may be running, or if the number cannot be read. (last_writes.c) */
+bool nodei_last_writes_read(const char *dir, uint64_t *number);
 /* Lets the statements of other processes that hold locks finish, for two seconds at most, and sends
  * new ones to the next owner. */
 void nodei_conflicts_drain(struct node *node);

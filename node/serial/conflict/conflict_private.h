@@ -68,6 +68,8 @@ void nodei_last_writes_close(struct node *node, struct nodei_conflicts *conflict
 /* Records a commit, and returns its number. */
 uint64_t nodei_last_writes_add(struct nodei_conflicts *conflicts,
                                const struct nodei_id_set *writes);
+/* Records that all commits up to `number` have ended. */
+void nodei_last_writes_settle(struct nodei_conflicts *conflicts, uint64_t number);
 /* Returns false if no commit with a number above `number` has written any part of `id`. */
 bool nodei_may_have_changed(const struct nodei_conflicts *conflicts, struct nodei_lock_id id,
                             uint64_t number);

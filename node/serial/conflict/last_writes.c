@@ -9,7 +9,9 @@
  *     if the process is killed in the middle of an update.
  *  2. Numbers increase across owners. After an owner that has not maintained the file, they start
  *     from the clock, and `floor` makes everything count as changed. */
+#include <fcntl.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/assert_locked.h"
 #include "node/os/os.h"
@@ -32,6 +34,7 @@ struct nodei_last_writes {
      * it. */
     struct slot tables[1 << TABLE_BITS];
     struct slot partitions[1 << PARTITION_BITS];
+    uint64_t settled_number; /* all commits up to it have ended */
 };
 
 static void put_number(struct slot *slots, unsigned bits, uint64_t key, uint64_t number)
@@ -71,6 +74,34 @@ uint64_t nodei_last_writes_add(struct nodei_conflicts *conflicts, const struct n
     return number;
 }
 
+void nodei_last_writes_settle(struct nodei_conflicts *conflicts, uint64_t number)
+{
+    atomic_store_explicit(&conflicts->settled_number, number, memory_order_release);
+
+    /* A process that only reads must change no file. */
+    if (conflicts->last_writes && conflicts->last_writes->settled_number != number)
+        conflicts->last_writes->settled_number = number;
+}
+
+bool nodei_last_writes_read(const char *dir, uint64_t *number)
+{
+    char path[NODE_PATH_LEN_MAX];
+    uint64_t settled = 0;
+    int fd;
+    *number = 0;
+    snprintf(path, sizeof path, "%s/" FILE_NAME, dir);
+    const int rc = node_open_file(path, O_RDONLY, &fd, NULL);
+    if (rc != BASE_OK)
+        return rc == BASE_E_NOTFOUND && access(dir, F_OK) != 0;
+
+    const bool is_read =
+        pread(fd, &settled, sizeof settled, offsetof(struct nodei_last_writes, settled_number)) >
+            0 &&
+        pread(fd, number, sizeof *number, offsetof(struct nodei_last_writes, last_number)) > 0;
+    close(fd);
+    return is_read && settled == *number;
+}
+
 bool nodei_may_have_changed(const struct nodei_conflicts *conflicts, struct nodei_lock_id id,
                             uint64_t number)
 {
@@ -108,7 +139,7 @@ bool nodei_last_writes_open(struct node *node, struct nodei_conflicts *conflicts
     }
 
     atomic_store(&conflicts->announced_number, last->last_number);
-    atomic_store(&conflicts->settled_number, last->last_number);
+    nodei_last_writes_settle(conflicts, last->last_number);
     return true;
 }
 

@@ -3,7 +3,7 @@
  *
  * A commit holds its locks only while it runs, so waiting for one has no timeout. A transaction
  * that locks before it reads holds them until its client ends it, and others wait for it under
- * their busy timeout.
+ * their busy timeout. They wait a few seconds longer while a commit is prepared.
  *
  * Invariants:
  *  1. A transaction that holds locks overtakes waiting requests, which may be waiting for it.
@@ -82,7 +82,7 @@ static void try_grant(const struct nodei_conflicts *conflicts, struct nodei_lock
             continue;
         const bool is_held = other->is_granted && !other->is_commit;
         is_blocked = true;
-        lock->is_stalled |= is_held || other->is_stalled;
+        lock->is_stalled |= is_held || other->is_prepared || other->is_stalled;
         lock->may_deadlock |= is_held && other->txn->is_waiting;
     }
 
@@ -136,11 +136,15 @@ static int check_wait(struct node *node, struct node_session *session, bool is_s
     if (!is_stalled)
         return BASE_OK;
 
+    const bool has_prepared = atomic_load(&node->shared_state->prepared_id) != 0;
+    if (has_prepared && node->poll_prepared)
+        node->poll_prepared(node);
+
     const uint64_t now_ns = base_clock_mono(node->clock).ns;
     if (!*deadline_ns)
         *deadline_ns =
             now_ns + (session ? nodei_get_busy_timeout_ns(session) : NODEI_BUSY_TIMEOUT_DEFAULT_NS);
-    if (now_ns < *deadline_ns)
+    if (now_ns < *deadline_ns + (has_prepared ? NODEI_BUSY_TIMEOUT_DEFAULT_NS : 0))
         return BASE_OK;
     return base_err_set(err, BASE_E_BUSY,
                         "database is locked by a statement or a BEGIN IMMEDIATE transaction of "
@@ -170,6 +174,8 @@ static int wait_for_grant(struct node *node, struct node_session *session, struc
         rc = check_wait(node, session, is_stalled, &deadline_ns, err);
         pthread_mutex_lock(&conflicts->mutex);
 
+        if (rc == BASE_E_BUSY && lock->is_granted) /* a prepared commit has just ended */
+            rc = BASE_OK;
         if (rc == BASE_OK && is_stalled && conflicts->is_drained)
             rc = report_leaving(err);
         has_slept = rc == BASE_OK && !lock->is_granted;

@@ -452,7 +452,7 @@ int nodei_conflicts_open(struct node *node, struct base_err *err)
 static bool has_locking_txn(const struct nodei_conflicts *conflicts)
 {
     const struct nodei_lock *lock = TAILQ_FIRST(&conflicts->queue);
-    while (lock && lock->is_commit)
+    while (lock && lock->is_commit && !lock->is_prepared)
         lock = TAILQ_NEXT(lock, in_queue);
     return lock != NULL;
 }
