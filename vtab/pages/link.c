@@ -2,6 +2,7 @@
 #include "vtab/pages/link.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <libgen.h>
 #include <sys/stat.h>
 
@@ -75,12 +76,13 @@ int vtab_link_parse(const char *text, struct vtab_link_file *out, struct base_er
 int vtab_link_read(const char *path, struct vtab_link_file *out, struct base_err *err)
 {
     char text[VTAB_LINK_TEXT_SIZE];
-    FILE *file = fopen(path, "re");
-    if (!file)
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | VTAB_LINK_READS_ALL);
+    if (fd < 0)
         return base_err_errno(err, "open", path);
 
-    text[fread(text, 1, sizeof text - 1, file)] = '\0';
-    fclose(file);
+    const ssize_t len = read(fd, text, sizeof text - 1);
+    text[len > 0 ? len : 0] = '\0';
+    close(fd);
 
     const int rc = vtab_link_parse(text, out, err);
     return rc == BASE_OK ? rc : base_err_wrap(err, rc, "%s", path);

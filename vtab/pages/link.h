@@ -41,6 +41,10 @@ static inline bool vtab_link_has_magic(const char *text)
  * never opened as a local database. */
 #define VTAB_LINK_MARK_SUFFIX "-ringlet-link"
 
+/* Under `ringlet run`, only an open() with this flag, which means nothing to a reader, can read
+ * more than the header of a link (bindings/preload/guard.c). */
+#define VTAB_LINK_READS_ALL O_SYNC
+
 /* Stores the path of the mark. Returns false if that is too long. */
 static inline bool vtab_link_get_mark(const char *path, char mark[PATH_MAX])
 {

@@ -34,13 +34,24 @@ static sqlite3_vfs *find_remote_vfs(const struct wrapper *w, const char *name)
     return d && name && vtabi_dispatch_is_remote(d, name) ? &d->base : NULL;
 }
 
+_Thread_local bool vtabi_is_opening_file;
+
+static int open_local(const struct wrapper *w, sqlite3_vfs *vfs, const char *name,
+                      sqlite3_file *file, int flags, int *out_flags)
+{
+    vtabi_is_opening_file = true;
+    const int code = w->original.xOpen(vfs, name, file, flags, out_flags);
+    vtabi_is_opening_file = false;
+    return code;
+}
+
 static int open_file(struct wrapper *w, sqlite3_vfs *vfs, const char *name, sqlite3_file *file,
                      int flags, int *out_flags)
 {
     const bool is_database = name && (flags & SQLITE_OPEN_MAIN_DB);
     const bool is_known = is_database && (is_cluster_url(name) || vtab_link_is_marked(name));
     if (!is_known && !find_remote_vfs(w, name)) {
-        const int code = w->original.xOpen(vfs, name, file, flags, out_flags);
+        const int code = open_local(w, vfs, name, file, flags, out_flags);
         if (code != SQLITE_OK || !is_database || !vtabi_is_link(file))
             return code;
         file->pMethods->xClose(file);
@@ -53,7 +64,7 @@ static int open_file(struct wrapper *w, sqlite3_vfs *vfs, const char *name, sqli
 
     w->dispatch = d;
     if (vfs == &d->original)
-        return w->original.xOpen(vfs, name, file, flags, out_flags);
+        return open_local(w, vfs, name, file, flags, out_flags);
     return d->base.xOpen(&d->base, name, file, flags, out_flags);
 }
 

@@ -14,6 +14,9 @@
  * reported why the file `name` cannot be opened. Several threads may call it at once. */
 typedef struct vtabi_dispatch *vtabi_connect_fn(const sqlite3_vfs *vfs, const char *name);
 
+/* This is set while SQLite itself opens a file on this thread. */
+extern _Thread_local bool vtabi_is_opening_file;
+
 /* SQLite defines "unix" as the first of an array, whose others differ only in how they lock. */
 enum { VTABI_UNIX_VFS_COUNT = 4 };
 

@@ -1,6 +1,7 @@
 """The forms of the setting NAME: a keyspace's URL, or the path or `file:` URI of a link or a local database."""
 
 import contextlib
+import os
 from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from ringlet.sqlite import split_url
@@ -21,7 +22,10 @@ def url_of(name):
 
     Do not pass a local database that this process has open, because closing the file would release SQLite's locks.
     """
-    with contextlib.suppress(OSError), open(path_of(name), errors="replace") as file:
+    def open_whole(path, flags):
+        return os.open(path, flags | os.O_SYNC)  # otherwise `ringlet run` shows only the header
+
+    with contextlib.suppress(OSError), open(path_of(name), errors="replace", opener=open_whole) as file:
         if file.readline(32).strip() in ("Ringlet link 1", "Ringlet move 1"):
             return split_url(file.readline().strip())
     return split_url(path_of(name))
