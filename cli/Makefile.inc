@@ -7,6 +7,8 @@ ringlet_SOURCES = \
 	cli/backup/backup_private.h \
 	cli/backup/copy.c \
 	cli/backup/copy.h \
+	cli/backup/database.c \
+	cli/backup/database.h \
 	cli/backup/progress.c \
 	cli/backup/progress.h \
 	cli/backup/restore.c \

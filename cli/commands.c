@@ -416,9 +416,9 @@ static const struct {
       .description =
           "Copies the state of SOURCE at one instant, and sends only the files that "
           "DEST lacks. After an interruption, repeat the command to continue.\n"
-          "SOURCE is a cluster (http://HOST:PORT,… or https://…) or the data directory "
-          "of an embedded store (app.db-ringlet). The SQLite database file is not part "
-          "of the backup. A cluster requires --secret-file or the --username of a "
+          "SOURCE is a cluster (http://HOST:PORT,… or https://…) or a database file "
+          "with its embedded store (app.db or app.db-ringlet), or another data directory. A "
+          "cluster requires --secret-file or the --username of a "
           "role with the permission BACKUP, unless all its nodes run on "
           "this machine as this user. Nodes that are down are left out with a warning, "
           "provided that the others have every write that was acknowledged at QUORUM. "
@@ -430,7 +430,7 @@ static const struct {
           {"--full", "Send all files again, which replaces damaged copies in DEST"},
           {"--skip-check", "Do not read the replicated databases back from DEST"}, RECIPIENT_FLAGS,
           THROTTLE_FLAG, JSON_FLAG),
-      .examples = "ringlet backup create app.db-ringlet /var/backups/app\n"
+      .examples = "ringlet backup create app.db /var/backups/app\n"
                   "ringlet backup create --throttle 50 http://10.0.0.1:7000 s3://backups/lab"},
      cli_backup},
     {{.name = "backup follow",
@@ -501,12 +501,13 @@ static const struct {
     {{.name = "restore",
       .arguments = "[OPTIONS] DEST TARGET [KEYSPACE[.TABLE] …]",
       .group = NODE_GROUP_QUERY,
-      .summary = "Restore a backup to a cluster or a data directory",
+      .summary = "Restore a backup to a cluster, a directory or a file",
       .description =
           "Restores the named keyspaces and tables of a backup in DEST, or all of them and the "
           "roles. The name system_auth selects the roles. Names are case-sensitive.\n"
-          "TARGET is a running cluster of any size (http://HOST:PORT,… or https://…) or a data "
-          "directory, which need not exist. Missing keyspaces are created, with their replication "
+          "TARGET is a running cluster of any size (http://HOST:PORT,… or https://…), a data "
+          "directory, which need not exist, or a new database file such as app.db, which can also "
+          "take one keyspace of a cluster. Missing keyspaces are created, with their replication "
           "reduced to what TARGET can hold. The files are verified before TARGET is changed. After "
           "an interruption, repeat the command to finish the restore.\n"
           "If TARGET would lose columns, indexes, views, masks, constraints or other protection, "
@@ -584,8 +585,9 @@ static const struct {
      cli_db},
     {{.name = "db export",
       .arguments = "[OPTIONS] FILE|URL OUTPUT",
-      .summary = "Write the latest or a past commit as a plain SQLite file",
-      .description = "OUTPUT must not exist. Partitioned tables are omitted.",
+      .summary = "Write the latest or a past commit as a local database",
+      .description = "OUTPUT must not exist. Partitioned tables go to OUTPUT-ringlet. They have no "
+                     "history, so a past commit lacks them.",
       .flags = NODE_COMMAND_FLAGS(AT_FLAG, COMMIT_FLAG, JSON_FLAG),
       .examples = "ringlet db export app.db copy.db"},
      cli_db},

@@ -13,6 +13,8 @@ libvtab_la_SOURCES = \
 	vtab/backup/backup.h \
 	vtab/backup/copies.c \
 	vtab/backup/copies.h \
+	vtab/backup/dump.c \
+	vtab/backup/dump.h \
 	vtab/backup/instant.c \
 	vtab/backup/instant.h \
 	vtab/connection/access.c \
@@ -21,6 +23,8 @@ libvtab_la_SOURCES = \
 	vtab/connection/forecaster.h \
 	vtab/connection/host.c \
 	vtab/connection/host.h \
+	vtab/connection/memory.c \
+	vtab/connection/memory.h \
 	vtab/connection/mixed.c \
 	vtab/connection/mixed.h \
 	vtab/connection/open.c \
@@ -98,6 +102,10 @@ libvtab_la_SOURCES = \
 	vtab/schema/drops.c \
 	vtab/schema/drops.h \
 	vtab/schema/indexes.c \
+	vtab/schema/inline_indexes.c \
+	vtab/schema/inline_indexes.h \
+	vtab/schema/lifetime.c \
+	vtab/schema/lifetime.h \
 	vtab/schema/mirror.c \
 	vtab/schema/mirror.h \
 	vtab/schema/owned.c \

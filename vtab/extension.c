@@ -13,6 +13,7 @@
 SQLITE_EXTENSION_INIT1
 
 #include "vtab/backup/copies.h"
+#include "vtab/backup/dump.h"
 #include "vtab/connection/decision.h"
 #include "vtab/connection/open.h"
 #include "vtab/connection/pragmas.h"
@@ -161,6 +162,8 @@ int sqlite3_ringlet_init(sqlite3 *db, char **message, const sqlite3_api_routines
     vtabi_host_acquire(host); /* for the module; on failure SQLite calls the destructor */
     const int rc = register_all(host);
     vtabi_pragmas_watch(host, "main");
+    if (rc == SQLITE_OK && !vtabi_file_find(db, "main"))
+        vtabi_watch_dumps(db);
 
     /* Only a local store needs `temp`, and opening it makes PRAGMA temp_store fail in BEGIN. */
     if (rc == SQLITE_OK && sqlite3_get_autocommit(db) && !vtabi_file_find(db, "main"))

@@ -28,6 +28,8 @@
 #include "vtab/plan/cost.h"
 #include "vtab/schema/aliases.h"
 #include "vtab/schema/drops.h"
+#include "vtab/schema/inline_indexes.h"
+#include "vtab/schema/lifetime.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
@@ -209,6 +211,8 @@ static int create_in_node(struct vtabi_table *table, struct sql_definition defin
     if (definition.attach)
         return BASE_OK;
 
+    if (!table->is_mirrored)
+        BASE_TRY(vtabi_lifetime_check_shared(table, err));
     rc = create_or_compare(table, &definition, err);
     if (rc == BASE_E_NOTFOUND && lacks_implied_keyspace(table, &definition))
         return base_err_set(
@@ -314,8 +318,10 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
         rc = connect_to_node(table, definition, &recorded, err);
     if (rc == BASE_OK)
         rc = get_schema_columns(table, definition, &recorded, err);
-    if (rc == BASE_OK)
+    if (rc == BASE_OK) {
+        vtabi_lifetime_claim(table);
         return rc;
+    }
 
     if (create) {
         append_spelling_suggestion(table, definition, err);
@@ -433,6 +439,7 @@ static int table_setup(struct vtabi_table *table, int argc, const char *const *a
         BASE_TRY(vtabi_shadow_create(table, err));
     else
         BASE_TRY(vtabi_create_declared_indexes(table, err));
+    BASE_TRY(vtabi_create_inline_indexes(table, &definition, err));
 
     /* The record of an owned table without node= has its own notice. */
     if (vtabi_get_path(table->host->db, table->schema) &&
@@ -590,6 +597,8 @@ static int module_destroy(sqlite3_vtab *vtab)
         return SQLITE_LOCKED;
 
     int rc = vtabi_txn_prepare_drop(table, &err);
+    if (rc == BASE_OK)
+        rc = vtabi_lifetime_note_change(table, true, &err);
     if (rc == BASE_OK && table->is_mirrored)
         rc = vtabi_drops_add(table, &err);
     else if (rc == BASE_OK && table->is_owned)
@@ -635,10 +644,10 @@ static int module_rename(sqlite3_vtab *vtab, const char *name)
     if (!copy)
         return SQLITE_NOMEM;
 
-    int rc;
-    if (table->is_owned)
+    int rc = vtabi_lifetime_note_change(table, false, &err);
+    if (rc == BASE_OK && table->is_owned)
         rc = change_owned_table(table, name, &err);
-    else
+    else if (rc == BASE_OK)
         rc = vtabi_shadow_rename(table, name, &err);
     if (rc != BASE_OK) {
         sqlite3_free(copy);

@@ -68,26 +68,36 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table)
     return node_remove_owning_db(&plan->schema->arena, table);
 }
 
-/* Checks the keyspace's tables, and renames it. The store still finds them by their IDs. */
+/* The source still finds the tables by their IDs. */
+static void rename_keyspace(struct model_keyspace *keyspace, struct base_slice name)
+{
+    keyspace->name = name;
+    for (size_t i = 0; i < keyspace->type_count; i++) {
+        EDIT(model_user_type, &keyspace->types[i])->keyspace = name;
+        rename_type(keyspace->types[i].type, name);
+    }
+
+    for (size_t i = 0; i < keyspace->table_count; i++) {
+        struct model_table *table = EDIT(model_table, keyspace->tables[i]);
+        table->keyspace = name;
+        for (size_t c = 0; c < table->column_count; c++)
+            rename_type(table->columns[c].type, name);
+    }
+}
+
+/* Checks the keyspace's tables, and renames it. */
 static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *keyspace,
                          const struct vtabi_host *target, bool is_resumed)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
         BASE_TRY(plan_table(plan, EDIT(model_table, keyspace->tables[i])));
-
-    keyspace->name = base_slice_str(target->keyspace);
-    for (size_t i = 0; i < keyspace->type_count; i++) {
-        EDIT(model_user_type, &keyspace->types[i])->keyspace = keyspace->name;
-        rename_type(keyspace->types[i].type, keyspace->name);
-    }
+    rename_keyspace(keyspace, base_slice_str(target->keyspace));
 
     struct model_schema *existing = node_schema(target->default_site->node);
     for (size_t i = 0; i < keyspace->table_count; i++) {
-        struct model_table *table = EDIT(model_table, keyspace->tables[i]);
-        table->keyspace = keyspace->name;
+        const struct model_table *table = keyspace->tables[i];
         for (size_t c = 0; c < table->column_count; c++) {
             const struct model_type *type = table->columns[c].type;
-            rename_type(type, keyspace->name);
             plan->needs_all_replicas |=
                 is_resumed && node_is_foreign(target->default_site->node) &&
                 (type->kind == MODEL_TYPE_LIST || type->kind == MODEL_TYPE_COUNTER);
@@ -100,17 +110,22 @@ static int plan_keyspace(struct vtab_move_plan *plan, struct model_keyspace *key
     return BASE_OK;
 }
 
-static int plan_store(struct vtab_move_plan *plan, const struct vtabi_host *target, bool is_resumed,
-                      struct base_err *err)
+/* Sets plan->schema to a private copy of the source's. */
+static int copy_schema(struct vtab_move_plan *plan, struct base_err *err)
 {
     struct model_schema *store = node_schema(node_session_node(plan->from));
-    struct base_buf bytes;
-    base_buf_init_in_arena(&bytes, &plan->arena, VTABI_BUF_MAX);
+    BASE_AUTO_BUF(bytes, VTABI_BUF_MAX);
     int rc = model_schema_encode(store, &bytes);
     if (rc == BASE_OK)
         rc = model_schema_decode(base_buf_view(&bytes), &plan->schema, err);
     model_schema_release(store);
-    BASE_TRY(rc);
+    return rc;
+}
+
+static int plan_store(struct vtab_move_plan *plan, const struct vtabi_host *target, bool is_resumed,
+                      struct base_err *err)
+{
+    BASE_TRY(copy_schema(plan, err));
 
     struct model_keyspace *chosen = NULL;
     for (size_t i = 0; i < plan->schema->keyspace_count; i++) {
@@ -273,6 +288,69 @@ bool vtab_has_only_definitions(sqlite3 *source)
     return row && sqlite3_finalize(row) == SQLITE_OK && is_definition &&
            vtabi_pragma_contains(source, "main", "user_version", 0, "0") &&
            vtabi_pragma_contains(source, "main", "application_id", 0, "0");
+}
+
+int vtab_plan_export(sqlite3 *source, sqlite3 *target, struct vtab_move_plan *plan,
+                     char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1], struct base_err *err)
+{
+    const struct vtabi_host *from = vtabi_host_find(source);
+    struct vtabi_site *site;
+    BASE_TRY(vtabi_host_open_default_site(vtabi_host_find(target), true, &site, err));
+    plan->from = from->default_site->session;
+    plan->to = site->session;
+    if (from->keyspace[0]) {
+        strcpy(keyspace, from->keyspace);
+        return node_refresh_schema(plan->from, true, err);
+    }
+
+    BASE_TRY(copy_schema(plan, err));
+    struct model_keyspace *chosen =
+        EDIT(model_keyspace, model_schema_keyspace(plan->schema, base_slice_str(keyspace)));
+    if (!chosen)
+        return base_err_set(err, BASE_E_NOTFOUND, "keyspace %s has been dropped", keyspace);
+
+    for (size_t i = 0; i < chosen->table_count; i++)
+        BASE_TRY(node_remove_owning_db(&plan->schema->arena, EDIT(model_table, chosen->tables[i])));
+    rename_keyspace(chosen, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+    plan->schema->keyspaces = chosen;
+    plan->schema->keyspace_count = 1;
+    strcpy(keyspace, NODE_DEFAULT_KEYSPACE);
+    return BASE_OK;
+}
+
+/* The definition form adopts the table. One that has no definition is attached. */
+static int define_table(struct vtabi_site *site, const struct model_schema *schema,
+                        const struct model_table *table, struct base_err *err)
+{
+    const struct base_slice name = vtabi_get_sql_name(table);
+    char *arguments = vtabi_get_arguments(site->node, schema, table);
+    if (arguments && !arguments[0])
+        arguments = sqlite3_mprintf("%z\"%.*w\".\"%.*w\"", arguments,
+                                    BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+
+    const int rc = arguments ? vtabi_exec(site->host->db, err,
+                                          "CREATE VIRTUAL TABLE \"%.*w\" USING ringlet(%s)",
+                                          BASE_SLICE_ARG(name), arguments)
+                             : base_err_no_memory(err, NULL);
+    sqlite3_free(arguments);
+    return rc;
+}
+
+int vtab_define_tables(sqlite3 *db, struct base_err *err)
+{
+    struct vtabi_site *site;
+    BASE_TRY(vtabi_host_open_default_site(vtabi_host_find(db), false, &site, err));
+    BASE_TRY(vtabi_exec(db, err, "BEGIN; DROP VIEW IF EXISTS " VTABI_NOTICE));
+
+    struct model_schema *schema = node_schema(site->node);
+    const struct model_keyspace *all =
+        model_schema_keyspace(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
+    int rc = BASE_OK;
+    for (size_t i = 0; rc == BASE_OK && all && i < all->table_count; i++)
+        if (vtabi_get_sql_name(all->tables[i]).len)
+            rc = define_table(site, schema, all->tables[i], err);
+    model_schema_release(schema);
+    return rc == BASE_OK ? vtabi_exec(db, err, "COMMIT") : rc;
 }
 
 int vtab_remove_definitions(sqlite3 *copy, struct base_err *err)

@@ -1,5 +1,5 @@
-/* The part of `ringlet db move` that needs the definitions of partitioned tables. See
- * docs/design/ordinary-tables.md#moving-a-file. */
+/* The parts of `ringlet db move` and `db export` that need the definitions of partitioned tables.
+ * See docs/design/ordinary-tables.md#moving-a-file. */
 #ifndef VTAB_MOVE_H
 #define VTAB_MOVE_H
 
@@ -28,6 +28,16 @@ struct vtab_move_plan {
  * plan, and borrows from both connections. */
 BASE_MUST int vtab_plan_move(struct sqlite3 *source, struct sqlite3 *target, bool has_store,
                              bool is_resumed, struct vtab_move_plan *plan, struct base_err *err);
+
+/* Sets `from`, `to` and `schema` for a copy between the default stores of two connections. An
+ * export takes two. If `source` is a replicated database, this sets `keyspace` to its name.
+ * Otherwise the plan gives that keyspace the default name, in which alone a file can own tables. */
+BASE_MUST int vtab_plan_export(struct sqlite3 *source, struct sqlite3 *target,
+                               struct vtab_move_plan *plan,
+                               char keyspace[MODEL_SHORT_NAME_LEN_MAX + 1], struct base_err *err);
+/* Gives a file with the pages of a replicated database a definition for each table in the default
+ * keyspace of its store, and removes the notice that it lacks them. */
+BASE_MUST int vtab_define_tables(struct sqlite3 *db, struct base_err *err);
 
 /* Returns true if the file `source`, which has the extension loaded, holds nothing but definitions
  * of partitioned tables, and has no user_version or application_id. An error yields false. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "cli/backup/backup_private.h"
+#include "cli/backup/database.h"
 #include "cli/core/http.h"
 #include "features/admin/admin.h"
 #include "features/pages/backup_check.h"
@@ -19,6 +20,7 @@ struct request {
     struct cli_key_files keys;
     int64_t interval_s, base_interval_s;
     struct backup_retention retention;
+    struct base_err elsewhere; /* is set if the database file has tables with node= */
     struct backup_prune prune; /* its `ids` also serve verify */
 };
 
@@ -128,17 +130,15 @@ static void report_creation(struct cli_backup_job *job, const struct backup_sour
         print_creation(source);
 }
 
-static int save_source(struct request *r, struct backup_source *source, bool is_database,
-                       struct base_err *err)
+static int save_source(struct request *r, struct backup_source *source, struct base_err *err)
 {
     struct cli_backup_job *job = &r->job;
     BASE_TRY(backup_source_open(source, err));
 
     base_json_open_array(&job->json, "warnings");
-    if (is_database)
-        report_warning(
-            job, "the backup has only Ringlet's tables, not the SQLite database file; name the "
-                 "-ringlet directory to avoid this warning, or copy both with ringlet_backup()");
+    /* Naming the directory is the way to save a file that also has tables elsewhere. */
+    if (r->elsewhere.code)
+        report_warning(job, r->elsewhere.text);
 
     int rc = cli_backup_open(job, r->dest, &r->keys, true, err);
     if (rc == BASE_OK)
@@ -157,6 +157,10 @@ static int save_source(struct request *r, struct backup_source *source, bool is_
     report_creation(job, source);
 
     const struct backup_set *backup = source->backup;
+    if (source->database && source->database->rc != BASE_OK)
+        return base_err_set(err, source->database->rc,
+                            "backup %s has the partitioned tables, but not the database file: %s",
+                            backup->id, source->database->err.text);
     if (backup->complete_id && backup_check_coverage(backup, NULL, NULL, err) != BASE_OK)
         return base_err_set(err, BASE_E_UNAVAILABLE,
                             "%s; make these nodes available and repeat it. The partial backup %s "
@@ -198,6 +202,31 @@ static int follow_source(struct request *r, struct backup_source *source, struct
     return rc == BASE_E_INTERRUPTED ? BASE_OK : rc;
 }
 
+/* Opens the database file beside a directory, if there is one. A file that has no partitioned table
+ * gets an empty store. One that cannot be read does not prevent the backup of its store. */
+static int open_file(struct request *r, const struct cli_store *store, struct cli_saved_file *file,
+                     struct backup_source *source, struct base_err *err)
+{
+    struct backup_database *port = &file->port;
+    bool has_tables = true;
+    if (!cli_get_file_of_store(store->dir, file->path) || access(file->path, F_OK) != 0 ||
+        !cli_is_database_file(file->path))
+        return BASE_OK;
+
+    source->database = port;
+    if ((port->rc = cli_saved_file_open(file, store->dir, &port->err)) != BASE_OK)
+        return BASE_OK;
+    const int rc = vtab_check_one_store(file->instant.db, &has_tables, &r->elsewhere);
+    if (rc == BASE_E_CONFIG && store->is_database)
+        return base_err_set(err, rc, "%s", r->elsewhere.text);
+    if (rc != BASE_E_CONFIG)
+        base_err_clear(&r->elsewhere);
+
+    const bool needs_store =
+        (rc == BASE_OK || rc == BASE_E_CONFIG) && !has_tables && access(store->dir, F_OK) != 0;
+    return needs_store ? vtab_instant_open(&file->instant, true, err) : BASE_OK;
+}
+
 static int run_on_source(struct request *r, bool follows, struct base_err *err)
 {
     const struct cli_options *o = r->job.options;
@@ -228,12 +257,15 @@ static int run_on_source(struct request *r, bool follows, struct base_err *err)
         return base_err_set(err, BASE_E_INVALID,
                             "only a running node or cluster can be followed; give its http:// URL, "
                             "or schedule `ringlet backup create` for an embedded store");
-    if (!store.is_cluster)
-        BASE_TRY(open_directory(&store, o, &source.session, err));
-    const int rc =
-        follows ? follow_source(r, &source, err) : save_source(r, &source, store.is_database, err);
+    struct cli_saved_file file = {0};
+    int rc = store.is_cluster ? BASE_OK : open_file(r, &store, &file, &source, err);
+    if (rc == BASE_OK && !store.is_cluster)
+        rc = open_directory(&store, o, &source.session, err);
+    if (rc == BASE_OK)
+        rc = follows ? follow_source(r, &source, err) : save_source(r, &source, err);
 
     backup_source_close(&source);
+    cli_saved_file_close(&file);
     node_session_free(source.session);
     return rc;
 }

@@ -4,8 +4,14 @@
 #include <stdio.h>
 
 #include "cli/backup/backup_private.h"
+#include "cli/backup/database.h"
+#include "cql/auth/permission.h"
 #include "features/admin/admin.h"
+#include "features/pages/backup_check.h"
 #include "features/pages/point.h"
+#include "model/schema/database.h"
+#include "model/schema/schema.h"
+#include "node/query/keyspace.h"
 
 struct restore {
     struct cli_backup_job job; /* its JSON is in the array `warnings` while the restore runs */
@@ -77,6 +83,87 @@ static const char *format_time(const struct restore *r, char text[32])
                               : cli_backup_format_time(b->taken_us, text);
 }
 
+static int restore_store(struct restore *r, bool omits_pages, struct base_err *err)
+{
+    const struct backup_target target = {.name = r->target.is_cluster ? r->target.location.url
+                                                                      : r->target.dir,
+                                         .is_cluster = r->target.is_cluster,
+                                         .omits_pages = omits_pages,
+                                         .open = open_store,
+                                         .get_topology = admin_get_topology,
+                                         .check_cancelled = cli_backup_check_cancelled,
+                                         .meter = &cli_progress_meter,
+                                         .begin_phase = cli_progress_begin,
+                                         .warn = report_warning,
+                                         .notify = cli_backup_print_notice,
+                                         .confirm = confirm,
+                                         .ctx = r};
+    return backup_target_restore(&target, &r->request, &r->arena, &r->result, err);
+}
+
+/* Restores a store and the file beside it. The file is verified first, and appears last. */
+static int restore_both(struct restore *r, const struct backup_file *file,
+                        const struct cli_new_database *new, struct base_err *err)
+{
+    const struct backup_set *b = r->request.backup;
+    cli_progress_begin("fetching", file->size_bytes);
+    BASE_TRY(backup_fetch(r->job.dest, b, b->nodes, file, new->dir, &cli_progress_meter, err));
+    (void)chmod(new->file, file->mode);
+
+    BASE_TRY(restore_store(r, false, err));
+    return cli_new_database_publish(new, err);
+}
+
+/* Sets *out to the keyspace that the arguments name, or else to the only one. */
+static int choose_keyspace(const struct restore *r, const struct model_keyspace **out,
+                           struct base_err *err)
+{
+    const struct backup_target_request *q = &r->request;
+    const struct model_schema *schema = q->backup->schema;
+    size_t count = 0;
+    for (const struct model_keyspace *k = schema->keyspaces;
+         k < schema->keyspaces + schema->keyspace_count; k++)
+        if (k->table_count && !cql_keyspace_is_system(k->name) &&
+            (!q->name_count || base_slice_equal(k->name, base_slice_str(q->names[0])))) {
+            *out = k;
+            count++;
+        }
+
+    if (count != 1 || q->name_count > 1 || q->new_name)
+        return base_err_set(err, BASE_E_INVALID,
+                            "a new database file takes one whole keyspace of the backup; name it "
+                            "after the file, or restore to a directory such as %s",
+                            r->target.dir);
+    return backup_check_keyspace(q->backup, *out, NULL, NULL, err);
+}
+
+/* Turns a keyspace of a cluster into a file that owns its partitioned tables. */
+static int restore_keyspace(struct restore *r, const struct cli_new_database *new,
+                            struct base_err *err)
+{
+    struct backup_target_request *q = &r->request;
+    const struct model_keyspace *keyspace = NULL;
+    BASE_TRY(choose_keyspace(r, &keyspace, err));
+    cli_progress_begin("fetching", 0);
+    BASE_TRY(pages_export_backup(q->repository, q->backup, keyspace->name, new->file, q->work_dir,
+                                 &cli_progress_meter, err));
+
+    bool has_tables = false;
+    for (size_t i = 0; i < keyspace->table_count; i++)
+        has_tables |= !model_is_database_table(keyspace->tables[i]->name);
+    if (has_tables) {
+        char name[MODEL_NAME_LEN_MAX + 1];
+        snprintf(name, sizeof name, "%.*s", BASE_SLICE_ARG(keyspace->name));
+        q->names = (char *[]){name};
+        q->name_count = 1;
+        q->new_name = strcmp(name, NODE_DEFAULT_KEYSPACE) ? NODE_DEFAULT_KEYSPACE : NULL;
+        BASE_TRY(cli_store_parse(new->store, &r->target, err));
+        BASE_TRY(restore_store(r, true, err));
+        BASE_TRY(cli_new_database_define(new, err));
+    }
+    return cli_new_database_publish(new, err);
+}
+
 static int run_restore(struct restore *r, struct base_err *err)
 {
     struct backup_target_request *q = &r->request;
@@ -88,19 +175,28 @@ static int run_restore(struct restore *r, struct base_err *err)
     BASE_TRY(cli_backup_lock_for_reading(&r->job, err));
     BASE_TRY(choose_backup(r, &q->backup, err));
 
-    const struct backup_target target = {.name = r->target.is_cluster ? r->target.location.url
-                                                                      : r->target.dir,
-                                         .is_cluster = r->target.is_cluster,
-                                         .open = open_store,
-                                         .get_topology = admin_get_topology,
-                                         .check_cancelled = cli_backup_check_cancelled,
-                                         .meter = &cli_progress_meter,
-                                         .begin_phase = cli_progress_begin,
-                                         .warn = report_warning,
-                                         .notify = cli_backup_print_notice,
-                                         .confirm = confirm,
-                                         .ctx = r};
-    return backup_target_restore(&target, q, &r->arena, &r->result, err);
+    char path[PATH_MAX];
+    const struct backup_file *file = q->name_count ? NULL : backup_find_database(q->backup);
+    const bool lacks_file = !r->target.is_cluster && cli_get_file_of_store(r->target.dir, path) &&
+                            access(path, F_OK) != 0;
+    if (lacks_file && (file || (q->backup->ring && r->target.is_database))) {
+        struct cli_new_database new;
+        int rc = cli_new_database_begin(&new, path, !file, err);
+        if (rc == BASE_OK)
+            rc = file ? restore_both(r, file, &new, err) : restore_keyspace(r, &new, err);
+        cli_new_database_end(&new);
+        return rc;
+    }
+
+    if (file && r->target.is_database)
+        return base_err_set(err, BASE_E_EXISTS,
+                            "%s exists, and a restore never replaces a database file; move it and "
+                            "%s aside, or name only that directory to keep the ordinary tables",
+                            r->target_name, r->target.dir);
+    if (file)
+        cli_backup_print_notice("this restores only the partitioned tables; to get the database "
+                                "file too, restore to a new name such as app.db");
+    return restore_store(r, false, err);
 }
 
 static void put_result(struct restore *r)

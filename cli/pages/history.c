@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/backup/database.h"
 #include "cli/backup/progress.h"
 #include "cli/core/wait.h"
 #include "cli/pages/pages_private.h"
@@ -35,6 +36,7 @@ struct job {
     sqlite3 *sql, *past_sql;
     struct pages_connection *db, *past; /* these belong to the two above */
     uint64_t chosen;                    /* the commit that the options select, or else the latest */
+    bool has_partitioned;               /* an export includes such tables */
     FILE *file;                         /* of an export */
 };
 
@@ -100,7 +102,7 @@ static int list_commits(struct job *job, uint64_t last, uint64_t end, struct bas
 static int list_partitioned(struct job *job, struct base_err *err)
 {
     static const char query[] = "SELECT name FROM partitioned.sqlite_schema WHERE sql LIKE 'CREATE "
-                                "VIRTUAL TABLE \"%' ORDER BY name";
+                                "VIRTUAL TABLE_\"%' ORDER BY name";
     sqlite3_stmt *rows = NULL;
     int rc = BASE_OK;
     bool has_tables = false;
@@ -109,6 +111,8 @@ static int list_partitioned(struct job *job, struct base_err *err)
     base_json_open_array(&job->output.json, "omitted_tables");
     while (rows && sqlite3_step(rows) == SQLITE_ROW) {
         const char *name = (const char *)sqlite3_column_text(rows, 0);
+        if ((job->has_partitioned = job->path && !job->commit && !job->at))
+            break;
         base_json_str(&job->output.json, NULL, name);
         print(job, "The partitioned table %s has no history, and is omitted.\n", name);
         has_tables = true;
@@ -304,6 +308,27 @@ static int write_file(struct job *job, const char *temporary, struct base_err *e
     return BASE_OK;
 }
 
+/* Writes a file together with a store that has the partitioned tables. */
+static int write_database(struct job *job, const struct cli_new_database *new, struct base_err *err)
+{
+    const int fd = open(new->file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0 || !(job->file = fdopen(fd, "w")))
+        return report_file_error(job, err);
+
+    send_claim(job, NODE_CLAIM_EXPORT);
+    int rc = job->chosen ? copy_blocks(job, "exporting", err) : BASE_OK;
+    if (fclose(job->file) != 0 && rc == BASE_OK)
+        rc = report_file_error(job, err);
+    job->file = NULL;
+    cli_progress_end();
+    BASE_TRY(rc);
+
+    BASE_TRY(cli_new_database_export(new, job->sql, err));
+    BASE_TRY(cli_new_database_publish(new, err));
+    print(job, "Wrote %s and %s" BACKUP_STORE_SUFFIX ".\n", job->path, job->path);
+    return BASE_OK;
+}
+
 static int run_export(struct job *job, struct base_err *err)
 {
     /* SQLite would apply a former file's journal to the new one. */
@@ -314,8 +339,16 @@ static int run_export(struct job *job, struct base_err *err)
         if (access(path, F_OK) == 0)
             return base_err_set(err, BASE_E_EXISTS, "%s exists; choose another name", path);
     }
-    if (!job->is_salvage)
+    if (!job->is_salvage && job->chosen)
         BASE_TRY(open_past(job, err));
+    if (job->has_partitioned) {
+        struct cli_new_database new;
+        int rc = cli_new_database_begin(&new, job->path, true, err);
+        if (rc == BASE_OK)
+            rc = write_database(job, &new, err);
+        cli_new_database_end(&new);
+        return rc;
+    }
 
     /* A file without a name disappears even if the process is killed. */
     const char *directory = dirname(path);
@@ -549,7 +582,12 @@ static int run_job(struct job *job, const struct subcommand *subcommand, struct 
                  ? pages_begin_at(job->db, point, err)
                  : pages_begin(job->db, err));
     job->chosen = pages_get_sequence(job->db);
-    if (!job->chosen && subcommand->run != run_status && subcommand->run != run_unlock)
+
+    /* A keyspace that has only partitioned tables is exported as an empty file with a store. */
+    if (!job->chosen && subcommand->run == run_export)
+        BASE_TRY(list_partitioned(job, err));
+    if (!job->chosen && !job->has_partitioned && subcommand->run != run_status &&
+        subcommand->run != run_unlock)
         return base_err_set(err, BASE_E_NOTFOUND, "the database has no commits; check its name");
     return subcommand->run(job, err);
 }

@@ -88,8 +88,8 @@ int cli_pages_allow(const struct cli_options *options, const struct cli_pages_de
 
 void cli_pages_explain_backups(const char *path)
 {
-    printf("Copying a link backs up nothing, even if an application's own backup command reports "
-           "success. Back up with `ringlet db export %s COPY` or `ringlet backup create`.\n",
+    printf("Copying a link backs up nothing. Back up with `ringlet db export %s COPY` or `ringlet "
+           "backup create`.\n",
            base_quote_for_shell(path).text);
 }
 

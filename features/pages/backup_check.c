@@ -2,6 +2,8 @@
  * tables as a restore does, and runs the database's protocol on a read-only store of those rows. */
 #include "features/pages/backup_check.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -77,9 +79,24 @@ static bool may_continue(struct pages_host *host, uint64_t ns)
     return ns == 0 && meter->advance(meter, 0, NULL) == BASE_OK;
 }
 
-/* Returns CORRUPT if the latest commit of the database is incomplete. */
+static int write_pages(struct pages_connection *db, int fd, struct base_err *err)
+{
+    uint8_t block[PAGES_BLOCK_SIZE];
+    const uint64_t size = pages_get_size(db);
+    for (uint64_t at = 0; at < size; at += sizeof block) {
+        const size_t len = size - at < sizeof block ? size - at : sizeof block;
+        BASE_TRY(pages_read(db, at, block, len, err));
+        errno = ENOSPC; /* the cause of a short write */
+        if (write(fd, block, len) != (ssize_t)len)
+            return base_err_errno(err, "write", "the database file");
+    }
+    return BASE_OK;
+}
+
+/* Returns CORRUPT if the latest commit of the database is incomplete. Otherwise it writes that to
+ * `fd`, unless that is -1. */
 static int check_database(struct backup_restore *files, const struct model_table *head,
-                          const struct model_table *objects, struct backup_meter *meter,
+                          const struct model_table *objects, struct backup_meter *meter, int fd,
                           struct base_err *err)
 {
     static const struct pages_store_ops store_ops = {
@@ -98,13 +115,39 @@ static int check_database(struct backup_restore *files, const struct model_table
         &store.port, &store.host,           pages_cache_new(PAGES_CACHE_BYTES_DEFAULT),
         0,           &pages_default_limits, NULL};
     struct pages_connection *db = config.cache ? pages_connection_new(&config) : NULL;
-    const int rc = db ? pages_check(db, false, err) : base_err_no_memory(err, NULL);
+    int rc = db ? pages_check(db, false, err) : base_err_no_memory(err, NULL);
+    if (rc == BASE_OK && fd >= 0)
+        rc = write_pages(db, fd, err);
 
     if (db)
         pages_connection_free(db);
     if (config.cache)
         pages_cache_free(config.cache);
     base_arena_fini(&store.arena);
+    return rc;
+}
+
+int pages_export_backup(struct backup_objects *store, const struct backup_set *backup,
+                        struct base_slice keyspace, const char *path, const char *work_dir,
+                        struct backup_meter *meter, struct base_err *err)
+{
+    struct pages_tables found;
+    BASE_TRY(pages_tables_look_up(backup->schema, keyspace, &found, err));
+    const struct model_table *const tables[] = {found.head, found.objects};
+    const struct backup_restore_input input = {
+        store, backup, tables, 2, meter, path, .work_dir = work_dir};
+    const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return base_err_errno(err, "create", path);
+
+    struct backup_restore *files = NULL;
+    int rc = found.head ? backup_restore_open(&input, &files, err) : BASE_OK;
+    if (files && (rc = backup_restore_fetch(files, err)) == BASE_OK &&
+        (rc = backup_restore_recover(files, &(uint64_t){0}, err)) == BASE_OK)
+        rc = check_database(files, found.head, found.objects, meter, fd, err);
+
+    backup_restore_close(files);
+    close(fd);
     return rc;
 }
 
@@ -141,7 +184,8 @@ int pages_check_backup(struct backup_objects *store, struct backup_set *backup,
 
     char names[BASE_ERR_TEXT_SIZE] = "";
     for (size_t i = 0, len; rc == BASE_OK && i < input.table_count; i += 2) {
-        if ((rc = check_database(files, tables[i], tables[i + 1], meter, err)) != BASE_E_CORRUPT)
+        if ((rc = check_database(files, tables[i], tables[i + 1], meter, -1, err)) !=
+            BASE_E_CORRUPT)
             continue;
         len = strlen(names);
         snprintf(names + len, sizeof names - len, "%s%.*s", len ? ", " : "",

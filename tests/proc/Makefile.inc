@@ -59,6 +59,7 @@ script_tests += \
 	tests/proc/mistakes_test \
 	tests/proc/open_files_test \
 	tests/proc/options_test \
+	tests/proc/lifetime_test \
 	tests/proc/owned_test \
 	tests/proc/permissions_test \
 	tests/proc/push_batch_test \

@@ -136,16 +136,25 @@ static const char *recognize_copy(const struct watch *w, struct copy *out)
 
     sqlite3 *source = out->source.db;
     const char *schema = source ? find_schema(db, w) : NULL,
-               *to = schema ? vtabi_get_path(db, schema) : NULL,
-               *from = to ? vtabi_get_path(source, out->source.schema) : NULL;
-    const struct vtabi_host *host = from ? vtabi_host_find(source) : NULL;
-    if (!from || !(host || vtabi_host_find(db)))
+               *to = schema ? vtabi_get_path(db, schema) : NULL;
+    const struct vtabi_host *host = to ? vtabi_host_find(source) : NULL;
+    if (!to || !(host || vtabi_host_find(db)))
+        return NULL;
+
+    /* A main database without a file has the connection's temporary store. */
+    const char *from = vtabi_get_path(source, out->source.schema);
+    const struct vtabi_site *site = host ? host->default_site : NULL;
+    if (!from && (!host || strcmp(out->source.schema, "main") != 0))
+        return NULL;
+    if (!from && !site)
+        for (site = host->sites; site && !(site->temporary && site->node);)
+            site = site->next;
+    if (!from && !site)
         return NULL;
 
     char beside[VTABI_PATH_SIZE], target_dir[VTABI_PATH_SIZE];
-    snprintf(beside, sizeof beside, "%s" VTABI_STORE_SUFFIX, from);
+    snprintf(beside, sizeof beside, "%s" VTABI_STORE_SUFFIX, from ? from : "");
     snprintf(target_dir, sizeof target_dir, "%s" VTABI_STORE_SUFFIX, to);
-    const struct vtabi_site *site = host ? host->default_site : NULL;
     const char *dir = site ? site->dir : beside;
 
     out->is_guess = !out->is_vacuum && (!sqlite3_get_autocommit(source) || !is_idle(source));

@@ -100,7 +100,16 @@ int vtab_instant_begin(struct vtab_instant *i, struct base_err *err)
                            "SELECT (SELECT count(*) FROM \"%w\".sqlite_master)", get_schema(i)));
     if (sqlite3_step(i->pin) != SQLITE_ROW)
         return vtabi_convert_error(get_reader(i), err);
-    return open_store(i, false, &site, err);
+
+    /* The store follows only a connection that has a snapshot. If this one gets none, another
+     * writer is waiting for the file, and so the previous commit has been finished. */
+    const bool borrows_snapshot = i->reader && !i->is_contended;
+    if (borrows_snapshot)
+        (void)!vtabi_exec(i->reader, NULL, "BEGIN; SELECT 1 FROM sqlite_master LIMIT 1");
+    const int rc = open_store(i, false, &site, err);
+    if (borrows_snapshot)
+        (void)!vtabi_exec(i->reader, NULL, "ROLLBACK");
+    return rc;
 }
 
 uint64_t vtabi_hash_registry(sqlite3 *db, const char *schema)
@@ -189,17 +198,17 @@ int vtab_check_one_store(sqlite3 *db, bool *has_tables, struct base_err *err)
     *has_tables = false;
     BASE_TRY(vtabi_exec(db, err, "PRAGMA main.table_list")); /* connects the tables */
 
+    int rc = BASE_OK;
     for (const struct vtabi_table *t = vtabi_host_find(db)->tables; t; t = t->next) {
         if (strcmp(t->schema, "main") != 0)
             continue;
+        *has_tables |= !t->node_spec.len;
         if (t->node_spec.len)
-            return base_err_set(err, BASE_E_INVALID,
-                                "table %s has node=, so a copy would share its rows instead of "
-                                "saving them; run `ringlet backup create` both on that directory "
-                                "or cluster and on the directory FILE-ringlet, or use VACUUM INTO "
-                                "for the file",
-                                t->name);
-        *has_tables = true;
+            rc = base_err_set(err, BASE_E_CONFIG,
+                              "table %s has node=, so the backup of this database would lack its "
+                              "rows; run `ringlet backup create` both on that node and on the "
+                              "directory FILE-ringlet",
+                              t->name);
     }
-    return BASE_OK;
+    return rc;
 }

@@ -38,7 +38,7 @@ BASE_MUST int vtab_instant_save(struct vtab_instant *instant, const char *path,
 void vtab_instant_release(struct vtab_instant *instant);
 void vtab_instant_close(struct vtab_instant *instant);
 
-/* Returns INVALID, with the remedy, if the main database has a table with node=, whose rows a copy
+/* Returns CONFIG, with the remedy, if the main database has a table with node=, whose rows a copy
  * of the file and its store would lack. Sets *has_tables if it has any other partitioned table. The
  * connection must have the extension. */
 BASE_MUST int vtab_check_one_store(struct sqlite3 *db, bool *has_tables, struct base_err *err);

@@ -18,6 +18,7 @@
 #include "server/server.h"
 #include "vtab/connection/decision.h"
 #include "vtab/connection/forecaster.h"
+#include "vtab/connection/memory.h"
 #include "vtab/connection/txn.h"
 #include "vtab/pages/dispatch.h"
 #include "vtab/pages/vfs.h"
@@ -49,12 +50,20 @@ struct vtabi_host *vtabi_host_new(sqlite3 *db)
                                 .consistency = BASE_CL_LOCAL_QUORUM,
                                 .serial_consistency = BASE_CL_SERIAL};
     node_random(&host->random_id, sizeof host->random_id);
+    const uint64_t key = vtabi_identify_memory(db, host->random_id);
 
     vtabi_globals_lock(sqlite3_api);
-    host->next = hosts;
-    hosts = host;
+    const bool has_joined = vtabi_memory_join(host, key, hosts);
+    if (has_joined) {
+        host->next = hosts;
+        hosts = host;
+    }
     vtabi_globals_unlock(sqlite3_api);
-    return host;
+
+    if (has_joined)
+        return host;
+    sqlite3_free(host);
+    return NULL;
 }
 
 struct vtabi_host *vtabi_host_find(const sqlite3 *db)
@@ -112,6 +121,7 @@ static void site_free(struct vtabi_site *site)
     for (int i = 0; i < VTABI_CONNECT_OPTIONS; i++)
         sqlite3_free(site->options[i]);
     vtabi_owned_free(site);
+    base_buf_fini(&site->vacated_names);
     base_buf_fini(&site->copied_ids);
     sqlite3_free(site->participant);
     sqlite3_free(site->location);
@@ -152,10 +162,9 @@ void vtabi_host_release(void *arg)
         host->sites = site->next;
         BASE_ASSERT(site->cursor_count == 0);
         site_close(site);
-        if (site->temporary && site->creator == getpid())
-            (void)rmdir(site->dir); /* the node has removed it, unless it was never opened */
         site_free(site);
     }
+    vtabi_memory_leave(host);
     if (host->forecaster)
         free_forecaster(host->forecaster);
     free(host->histories);
@@ -266,6 +275,7 @@ static int add_site(struct vtabi_host *host, const char *dir, const struct node_
                                 .host = host,
                                 .dir = sqlite3_mprintf("%s", dir),
                                 .location = location ? sqlite3_malloc64(sizeof *location) : NULL};
+    base_buf_init(&site->vacated_names, VTABI_BUF_MAX);
     base_buf_init(&site->copied_ids, VTABI_BUF_MAX);
     if (!site->dir || (location && !site->location)) {
         site_free(site);
@@ -306,22 +316,14 @@ static int find_directory_site(struct vtabi_host *host, const char *path, struct
 static int find_temporary_site(struct vtabi_host *host, struct vtabi_site **out,
                                struct base_err *err)
 {
-    const char *root = getenv("TMPDIR");
-    char dir[VTABI_PATH_SIZE];
     for (*out = host->sites; *out; *out = (*out)->next)
         if ((*out)->temporary)
             return BASE_OK;
-    snprintf(dir, sizeof dir, "%s/ringlet-XXXXXX", root && root[0] ? root : "/tmp");
-    if (!mkdtemp(dir))
-        return base_err_errno(err, "temporary directory", dir);
-    const int rc = add_site(host, dir, NULL, out, err);
-    if (rc == BASE_OK) {
-        (*out)->temporary = true;
-        (*out)->creator = getpid();
-    } else {
-        (void)rmdir(dir);
-    }
-    return rc;
+
+    BASE_TRY(vtabi_memory_make_dir(host->memory, err));
+    BASE_TRY(add_site(host, host->memory->dir, NULL, out, err));
+    (*out)->temporary = true;
+    return BASE_OK;
 }
 
 /* Returns the path that `node_spec` names relative to the database file, or the path of the file's
@@ -568,6 +570,8 @@ static int open_session(struct vtabi_site *site, const struct node_config *confi
         return rc;
     }
 
+    if (site->temporary)
+        vtabi_memory_keep_node(site->host->memory, node);
     site->node = node;
     site->session = session;
 
@@ -585,7 +589,7 @@ int vtabi_site_open(struct vtabi_site *site, const struct node_option *options, 
         BASE_TRY(vtabi_decision_follow(site, err));
         return node_refresh_schema(site->session, false, err);
     }
-    if (site->temporary && site->creator != getpid())
+    if (site->temporary && site->host->memory->creator != getpid())
         return base_err_set(err, BASE_E_CLOSED,
                             "the tables of this in-memory database were opened before fork(): open "
                             "the database again in the child, or use a database file");

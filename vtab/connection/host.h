@@ -23,8 +23,8 @@ SQLITE_EXTENSION_INIT3
 
 /* Ends the message of an error that a copy of the database file without its store would cause. */
 #define VTABI_COPY_ADVICE                                                                          \
-    "if this database is a copy, make it with ringlet_backup(), because SQLite's own commands "    \
-    "omit the rows"
+    "if this database is a copy, make it with ringlet_backup(), because the rows are not in the "  \
+    "file"
 
 #define VTABI_NO_REBUILD                                                                           \
     "a cluster cannot rename or rebuild a partitioned table; use copy and switch "                 \
@@ -54,9 +54,8 @@ struct vtabi_site {
     struct node_location *location; /* the cluster; NULL if the site is a directory */
     enum vtabi_origin origin;
     char *options[VTABI_CONNECT_OPTIONS]; /* from the last ringlet_connect; NULL if not given */
-    bool temporary;                       /* for ":memory:"; deleted when the connection closes */
-    pid_t creator;     /* if `temporary`: the process that created `dir`, and removes it */
-    struct node *node; /* NULL while the site is closed */
+    bool temporary;                       /* for ":memory:"; see memory.h */
+    struct node *node;                    /* NULL while the site is closed */
     struct node_session *session;
     /* Why the planner could not open the cluster, and when. The rest of the statement gets this
      * error without waiting for the cluster again. The time is 0 once a statement has reported
@@ -84,6 +83,10 @@ struct vtabi_site {
     bool has_failed_copy, must_roll_back;
     /* In the transaction, a table has been dropped; a cluster has refused a RENAME after that. */
     bool has_dropped, has_refused_rebuild;
+    /* The names that it has dropped or renamed, and whether it had copied a dropped table
+     * (vtab/schema/lifetime.c). */
+    struct base_buf vacated_names;
+    bool has_dropped_copy;
     bool has_stored; /* its COMMIT has stored rows or deleted a table */
     /* How long the session must keep its reads of transactional tables (txn.c). */
     enum node_read_scope recorded_scope;
@@ -140,6 +143,7 @@ struct vtabi_host {
     struct vtabi_host *next; /* in the process's list (host.c) */
     unsigned refs;           /* held by modules, functions and tables */
     struct vtabi_site *sites;
+    struct vtabi_memory *memory;     /* its temporary store (memory.h) */
     struct vtabi_table *tables;      /* all connected tables, linked by `next` */
     struct vtabi_site *default_site; /* set by ringlet_open or ringlet_connect, or NULL */
     /* The keyspace of the main database if that is replicated, or else empty. */

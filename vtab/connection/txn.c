@@ -37,6 +37,7 @@
 #include "vtab/connection/pragmas.h"
 #include "vtab/schema/aliases.h"
 #include "vtab/schema/drops.h"
+#include "vtab/schema/lifetime.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/peek.h"
@@ -218,7 +219,8 @@ void vtabi_txn_leave(struct vtabi_table *table)
         node_txn_end(site->session);
         vtabi_drops_clear(site);
         forget_counter_reads(site);
-        site->has_dropped = site->has_refused_rebuild = false;
+        base_buf_reset(&site->vacated_names);
+        site->has_dropped = site->has_refused_rebuild = site->has_dropped_copy = false;
         site->has_failed_copy = site->must_roll_back = site->has_stored = false;
         site->recorded_scope = NODE_READS_SEPARATE;
     }
@@ -306,6 +308,7 @@ static int check_rebuilds(const struct vtabi_host *host, struct base_err *err)
             return base_err_set(err, BASE_E_INVALID, "nothing was committed: " VTABI_NO_REBUILD);
         if (site->drops)
             BASE_TRY(vtabi_drops_prepare_commit(site, err));
+        BASE_TRY(vtabi_lifetime_check_commit(site, err));
         if (site->must_roll_back)
             return base_err_set(err, BASE_E_CONFLICT,
                                 "the transaction has dropped a table after a CREATE or "

@@ -112,7 +112,8 @@ static int cql_function(struct call *call, struct base_err *err)
     struct base_slice text = vtabi_value_get_text(call->argv[0]);
     BASE_TRY(vtabi_run_cql(call->host, text, call->argc - 1, call->argv + 1, &call->out, &has_rows,
                            err));
-    if (sql_token_is(sql_next_token(&text), "alter"))
+    if (sql_token_is(sql_next_token(&text), "alter") ||
+        sql_is_one_of(sql_next_token(&text), "index custom"))
         vtabi_correct_schema(call->host);
     return return_output(call, has_rows ? MODEL_SQL_JSON : MODEL_SQL_TEXT);
 }

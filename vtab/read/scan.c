@@ -37,6 +37,7 @@ bool vtabi_scan_next_command(struct cursor *c, size_t *position, struct part_rea
     if (*position == (list ? list->operand_count : 1) || has_impossible_filter(c))
         return false;
 
+    c->table->was_copied |= sqlite3_txn_state(c->table->host->db, NULL) == SQLITE_TXN_WRITE;
     vtabi_part_init_command(c, part);
     if (list) {
         part->equality = (struct model_filter){.column = c->binding->columns[list->column]->id,

@@ -15,6 +15,7 @@
 #include "node/query/keyspace.h"
 #include "node/session/ddl.h"
 #include "vtab/connection/txn.h"
+#include "vtab/schema/inline_indexes.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/sqlite/statement.h"
@@ -572,6 +573,21 @@ static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *na
     return node_alter_table(a->table->site->session, &a->change, a->err);
 }
 
+/* Makes the table's row list the indexes that it has now. */
+static int list_indexes(struct vtabi_alter *a, const struct vtabi_table_name *name)
+{
+    struct schema_row row = {0};
+    BASE_TRY(vtabi_alter_open(a, name));
+    BASE_TRY(a->table ? read_schema_row(a, &row) : BASE_E_CONFLICT);
+
+    struct base_buf sql = make_buffer(a);
+    const struct base_slice text =
+        vtabi_list_inline_indexes(&a->arena, a->found, row.own.arguments);
+    base_buf_addf(&sql, "%.*s%.*s)", (int)row.prefix_len, row.sql, BASE_SLICE_ARG(text));
+    BASE_TRY(base_err_explain(a->err, base_buf_end(&sql), "ringlet_alter"));
+    return write_schema_row(a, &row, "table", a->table->name, base_buf_view(&sql));
+}
+
 /* Implements step 3. Another client may already have altered the table again, so this step must not
  * depend on a binding. Only a shadow table needs the new declaration now. */
 static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *name)
@@ -580,6 +596,8 @@ static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *nam
     if (a->table->attached && !a->table->is_mirrored) {
         BASE_TRY(vtabi_alter_open(a, name));
         BASE_TRY(a->table ? vtabi_shadow_create(a->table, a->err) : BASE_E_CONFLICT);
+    } else if (!a->table->is_mirrored) {
+        BASE_TRY(list_indexes(a, name));
     }
     return vtabi_exec(a->host->db, a->err, "RELEASE ringlet_alter");
 }

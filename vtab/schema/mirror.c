@@ -15,6 +15,7 @@
 #include "model/sql/text/token.h"
 #include "node/query/keyspace.h"
 #include "node/query/verdicts.h"
+#include "vtab/schema/inline_indexes.h"
 #include "vtab/schema/partitioned.h"
 
 /* Names. */
@@ -31,9 +32,8 @@ static struct node_cql_name copy_cql_name(const struct model_table *table)
     return name;
 }
 
-/* Returns the table's name in SQL, or an empty slice if SQL does not show the table. A recorded
- * name does not count once a restore has given the table another. */
-static struct base_slice get_sql_name(const struct model_table *table)
+/* A recorded name does not count once a restore has given the table another. */
+struct base_slice vtabi_get_sql_name(const struct model_table *table)
 {
     const struct base_slice recorded = get_entry(table, NODE_SQL_NAME_KEY);
     if (model_is_database_table(table->name))
@@ -59,7 +59,7 @@ static const struct model_table *find_table(const struct model_schema *schema,
     const struct node_cql_name usual = node_make_preferred_name(name, (struct base_uuid){{0}});
     const struct model_table *table =
         model_schema_table(schema, keyspace, base_slice_str(usual.text));
-    if (table && base_slice_equal_nocase(get_sql_name(table), wanted))
+    if (table && base_slice_equal_nocase(vtabi_get_sql_name(table), wanted))
         return table;
 
     const struct model_keyspace *all = model_schema_keyspace(schema, keyspace);
@@ -67,7 +67,7 @@ static const struct model_table *find_table(const struct model_schema *schema,
         table = all->tables[i];
         if ((base_slice_equal_nocase(table->name, wanted) ||
              base_slice_equal_nocase(get_entry(table, NODE_SQL_NAME_KEY), wanted)) &&
-            base_slice_equal_nocase(get_sql_name(table), wanted))
+            base_slice_equal_nocase(vtabi_get_sql_name(table), wanted))
             return table;
     }
     return NULL;
@@ -99,8 +99,9 @@ void vtabi_mirror_list_names(const struct vtabi_host *host, struct base_buf *out
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
     struct node_verdict unused;
     for (size_t i = 0; all && i < all->table_count; i++)
-        if (get_sql_name(all->tables[i]).len && !vtabi_is_ambiguous(all, all->tables[i], &unused))
-            base_buf_addf(out, "%.*s%c", BASE_SLICE_ARG(get_sql_name(all->tables[i])), 0);
+        if (vtabi_get_sql_name(all->tables[i]).len &&
+            !vtabi_is_ambiguous(all, all->tables[i], &unused))
+            base_buf_addf(out, "%.*s%c", BASE_SLICE_ARG(vtabi_get_sql_name(all->tables[i])), 0);
     model_schema_release(schema);
 }
 
@@ -191,10 +192,10 @@ int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_n
     return BASE_OK;
 }
 
-struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node *node,
-                                           const struct model_schema *schema,
-                                           const struct model_table *table,
-                                           struct sql_definition old)
+static struct base_slice correct_columns_and_options(struct base_arena *arena, struct node *node,
+                                                     const struct model_schema *schema,
+                                                     const struct model_table *table,
+                                                     struct sql_definition old)
 {
     struct base_slice text = old.arguments;
     struct sql_definition now = old;
@@ -218,9 +219,18 @@ struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node
                : now.arguments;
 }
 
+struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node *node,
+                                           const struct model_schema *schema,
+                                           const struct model_table *table,
+                                           struct sql_definition old)
+{
+    return vtabi_list_inline_indexes(arena, table,
+                                     correct_columns_and_options(arena, node, schema, table, old));
+}
+
 /* Returns the table's arguments, or NULL if memory is exhausted. They are empty, which is the
  * attach form, if it has no definition. */
-static char *get_arguments(const struct vtabi_host *host, const struct model_schema *schema,
+static char *get_arguments(struct node *node, const struct model_schema *schema,
                            const struct model_table *table, struct base_slice definitions)
 {
     BASE_AUTO_ARENA(arena);
@@ -233,17 +243,24 @@ static char *get_arguments(const struct vtabi_host *host, const struct model_sch
     if (!(model_table_get_sql_definition(table).len
               ? sql_definition_parse_stored(&arena, table, &old, NULL)
               : sql_definition_parse_columns(&arena, text, &old, NULL)))
-        text = vtabi_correct_definition(&arena, host->default_site->node, schema, table, old);
+        text = vtabi_correct_definition(&arena, node, schema, table, old);
     return sqlite3_mprintf("%.*s%s%.*s", BASE_SLICE_ARG(text), options.len ? ", " : "",
                            BASE_SLICE_ARG(options));
+}
+
+char *vtabi_get_arguments(struct node *node, const struct model_schema *schema,
+                          const struct model_table *table)
+{
+    return get_arguments(node, schema, table, BASE_SLICE_LIT(""));
 }
 
 char *vtabi_mirror_get_arguments(const struct vtabi_host *host, const char *sql_name,
                                  struct base_slice definitions)
 {
     struct model_schema *schema = node_schema(host->default_site->node);
-    char *text = get_arguments(
-        host, schema, find_table(schema, base_slice_str(host->keyspace), sql_name), definitions);
+    char *text =
+        get_arguments(host->default_site->node, schema,
+                      find_table(schema, base_slice_str(host->keyspace), sql_name), definitions);
     model_schema_release(schema);
     return text;
 }
@@ -276,9 +293,12 @@ static int insert_row(sqlite3_stmt *insert, const struct vtabi_host *host,
                       struct base_slice definitions, struct base_err *err)
 {
     sqlite3 *db = sqlite3_db_handle(insert);
-    char *name = vtabi_strdup(get_sql_name(table)),
-         *arguments = enclose_arguments(db, get_arguments(host, schema, table, definitions));
-    char *sql = name && arguments ? sqlite3_mprintf("CREATE VIRTUAL TABLE \"%w\" USING ringlet%s",
+    char *name = vtabi_strdup(vtabi_get_sql_name(table)),
+         *arguments = enclose_arguments(
+             db, get_arguments(host->default_site->node, schema, table, definitions));
+
+    /* After a space, the shell's .schema would insert the name of the mirror, which no file has. */
+    char *sql = name && arguments ? sqlite3_mprintf("CREATE VIRTUAL TABLE\t\"%w\" USING ringlet%s",
                                                     name, arguments)
                                   : NULL;
     int rc = sql ? BASE_OK : base_err_no_memory(err, NULL);
@@ -392,7 +412,7 @@ uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
         keyspace && !keyspace->table_count && node_is_cql_only(host->default_site->node);
     for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
         const struct model_table *table = keyspace->tables[t];
-        const struct base_slice name = get_sql_name(table);
+        const struct base_slice name = vtabi_get_sql_name(table);
         if (!name.len)
             continue;
 
@@ -402,6 +422,9 @@ uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
         for (size_t i = 0; i < table->column_count; i++)
             hash = mix(mix(hash + table->columns[i].id, table->columns[i].name),
                        table->columns[i].check);
+        hash = mix(hash, get_entry(table, MODEL_SQL_INDEXES_KEY));
+        for (size_t i = 0; i < table->index_count; i++)
+            hash = mix(hash + table->indexes[i].id, table->indexes[i].name);
         for (size_t i = 0; i < model_table_option_count; i++)
             hash = mix_option(hash, table, &model_table_option_list[i]);
     }

@@ -15,6 +15,8 @@ struct node_verdict;
 #define VTABI_UNSERVED_QUERY                                                                       \
     "SELECT * FROM \"%.*w (" VTABI_UNSERVED ": %w; read it with ringlet_query())\""
 
+/* Returns the table's name in SQL, or an empty slice if SQL does not show the table. */
+struct base_slice vtabi_get_sql_name(const struct model_table *table);
 /* Returns true and sets *out if SQL cannot tell the table's name from another in its keyspace. */
 bool vtabi_is_ambiguous(const struct model_keyspace *keyspace, const struct model_table *table,
                         struct node_verdict *out);
@@ -35,12 +37,17 @@ BASE_MUST int vtabi_mirror_add_definition(const struct vtabi_host *host, const c
 bool vtabi_defines_ringlet_table(const unsigned char *sql);
 /* Deletes the rows of Ringlet's tables from a writable main.sqlite_schema. */
 BASE_MUST int vtabi_delete_definitions(sqlite3 *db, struct base_err *err);
-/* Returns the arguments of `old` with the columns and options that `table` has now, in `arena`.
- * They stay as they were written if they are still true, or if they cannot be corrected. */
+/* Returns the arguments of `old` with the columns, options and indexes that `table` has now, in
+ * `arena`. They stay as they were written if they are still true, or if they cannot be
+ * corrected. */
 struct base_slice vtabi_correct_definition(struct base_arena *arena, struct node *node,
                                            const struct model_schema *schema,
                                            const struct model_table *table,
                                            struct sql_definition old);
+/* Returns the arguments that create a table like `table`, which are empty if it stores no
+ * definition. Returns NULL if memory is exhausted. Free them with sqlite3_free(). */
+char *vtabi_get_arguments(struct node *node, const struct model_schema *schema,
+                          const struct model_table *table);
 /* Adds the SQL names of the keyspace's usable tables to `out`, each followed by a NUL. */
 void vtabi_mirror_list_names(const struct vtabi_host *host, struct base_buf *out);
 /* Returns the arguments of the table's row in the mirror, which are empty for the attach form and

@@ -21,8 +21,10 @@
 #include "model/sql/text/token.h"
 #include "node/query/create_table.h"
 #include "node/query/owned_tables.h"
+#include "vtab/connection/memory.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/drops.h"
+#include "vtab/schema/lifetime.h"
 #include "vtab/schema/ownership.h"
 #include "vtab/schema/reconcile.h"
 #include "vtab/sqlite/peek.h"
@@ -43,7 +45,7 @@ struct vtabi_owned_changes {
 };
 
 const char *vtabi_identify_database(const struct vtabi_site *site, const char *schema,
-                                     struct base_arena *arena)
+                                    struct base_arena *arena)
 {
     const char *file = vtabi_get_path(site->host->db, schema);
     if (file)
@@ -52,7 +54,10 @@ const char *vtabi_identify_database(const struct vtabi_site *site, const char *s
                    : vtabi_make_relative_path(node_dir(site->node), file, arena);
     /* A forked child has its own copy of a database without a file, and so counts as another
      * one. */
-    const unsigned long long id = site->host->random_id + (uint64_t)getpid();
+    const struct vtabi_host *host = site->host;
+    const unsigned long long id =
+        (strcmp(schema, "main") == 0 ? host->memory->random_id : host->random_id) +
+        (uint64_t)getpid();
     char *text = sqlite3_mprintf("%s:%llx", schema, id);
     const char *owning_db = text ? base_arena_strdup(arena, base_slice_str(text)) : NULL;
     sqlite3_free(text);
@@ -287,7 +292,8 @@ static int remove_leftovers(const struct vtabi_table *table, struct vtabi_site *
 static bool is_owned_by_sibling(const struct vtabi_table *table, const struct vtabi_site *site,
                                 const struct model_table *holder, struct base_arena *arena)
 {
-    const char *owning_db = vtabi_identify_database(site, table->is_temporary ? "main" : "temp", arena);
+    const char *owning_db =
+        vtabi_identify_database(site, table->is_temporary ? "main" : "temp", arena);
     return owning_db && node_is_owned_by(holder, owning_db);
 }
 
@@ -320,7 +326,7 @@ static int record_name(const struct vtabi_table *table, const char *name, struct
     BASE_TRY(vtabi_registry_forget(db, table->schema, name, err));
     const struct base_slice place = BASE_SLICE_LIT(
         "The rows of this partitioned table are in FILE-ringlet/, and are missing from copies that "
-        ".backup, .dump or VACUUM INTO make. Save them with ringlet_backup().");
+        "are made without Ringlet's extension. Save them with ringlet_backup().");
     return vtabi_registry_put(db, table->schema, table->id, name, false,
                               table->node_spec.len ? table->node_spec : place, err);
 }
@@ -337,6 +343,7 @@ static int adopt_table(struct vtabi_table *table, const struct sql_definition *d
     if (!is_own && (table->is_temporary || !node_is_abandoned_table(holder, node_dir(site->node))))
         return fail_name_taken(site, holder, "belongs to another database", err);
 
+    BASE_TRY(vtabi_lifetime_check_claim(table, holder, err));
     int rc = vtabi_check_definition(table, definition, schema, holder, err);
     if (rc == BASE_E_EXISTS && err)
         return base_err_set(err, rc,
@@ -401,7 +408,8 @@ static int reserve_name(struct vtabi_table *table, struct vtabi_site *site, cons
         *state = NAME_FREE;
     } else if (node_is_owned_by(holder, owning_db)
                    ? vtabi_find_record(&records, holder) != NULL
-                   : is_owned_by_sibling(table, site, holder, &arena)) {
+                   : (site->temporary && node_is_owned_table(holder)) ||
+                         is_owned_by_sibling(table, site, holder, &arena)) {
         *state = NAME_PENDING;
     } else if (vtabi_may_be_attached(db, table->schema, holder)) {
         rc = base_err_set(err, BASE_E_EXISTS,

@@ -206,8 +206,8 @@ int vtabi_registry_put_detached(sqlite3 *db, const char *schema, struct base_sli
 int vtabi_registry_put_notice(sqlite3 *db, const char *schema, struct base_err *err)
 {
     const struct base_slice text = BASE_SLICE_LIT(
-        "The rows of partitioned tables are missing from copies that .backup, .dump or VACUUM INTO "
-        "make of this database. Save them with ringlet_backup(), or for a cluster with: ringlet "
+        "The rows of partitioned tables are missing from copies that are made without Ringlet's "
+        "extension. Save them with ringlet_backup(), or for a cluster with: ringlet "
         "backup create");
     return vtabi_registry_put(db, schema,
                               make_detached_id(BASE_SLICE_LIT("(notice)"), (struct base_slice){0}),

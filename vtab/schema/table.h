@@ -109,6 +109,7 @@ struct vtabi_table {
     /* It takes its constraints from the stored definition, as the attach form always does. */
     bool follows_stored;
     bool is_new;           /* this connection has run its CREATE, and committed no write to it */
+    bool was_copied;       /* a transaction that writes has scanned it */
     bool was_altered;      /* SQLite was given the columns of an altered table */
     bool is_outdated;      /* the table has been altered since SQLite was given its columns */
     bool long_names_only;  /* short_names='no' */

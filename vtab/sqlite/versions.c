@@ -2,14 +2,17 @@
  * build requires the headers of version 3.40 or later. */
 #include "vtab/sqlite/versions.h"
 
+#include <stdatomic.h>
 #include <stddef.h>
+#include <stdint.h>
+#include <string.h>
 
 #include "base/assert.h"
 
 SQLITE_EXTENSION_INIT3
 
-/* The beginning of a connection in SQLite 3.38. This is the only private layout of SQLite that
- * Ringlet reads, and it reads it in no other version: later ones have sqlite3_db_name(), and the
+/* The beginning of a connection in SQLite 3.38. Ringlet reads this private layout in no
+ * other version: later ones have sqlite3_db_name(), and the
  * extension refuses earlier ones. Version 3.38 has no routine that lists the databases, and PRAGMA
  * database_list cannot run inside a VFS. That series has ended, so its layout will not change, and
  * tests/preload/oldest_sqlite runs on it. */
@@ -45,6 +48,24 @@ int vtabi_is_interrupted(sqlite3 *db)
 #endif
     (void)db;
     return -1;
+}
+
+/* A shared cache has one sqlite3_file, which is never opened for a database in memory, so the
+ * zeroed space of its VFS can hold the number. A file of the VFS "memdb" has a pointer to the
+ * shared contents there. */
+sqlite3_uint64 vtabi_identify_memory(sqlite3 *db, sqlite3_uint64 fresh)
+{
+    sqlite3_file *file = NULL;
+    sqlite3_vfs *vfs = NULL;
+    uintptr_t key = 0;
+    (void)sqlite3_file_control(db, "main", SQLITE_FCNTL_FILE_POINTER, &file);
+    (void)sqlite3_file_control(db, "main", SQLITE_FCNTL_VFS_POINTER, &vfs);
+    if (!file || !vfs || (size_t)vfs->szOsFile < sizeof *file + sizeof key ||
+        (file->pMethods && strcmp(vfs->zName, "memdb") != 0))
+        return fresh;
+
+    atomic_uintptr_t *space = (atomic_uintptr_t *)(file + 1);
+    return atomic_compare_exchange_strong(space, &key, (uintptr_t)fresh) ? (uintptr_t)fresh : key;
 }
 
 /* Replaces the database `schema` with an empty file of the VFS "memdb". Returns true on success. */

@@ -14,6 +14,10 @@ const char *vtabi_get_schema_name(sqlite3 *db, int i);
 /* Returns 1 if an interrupt is pending, 0 if none is, and -1 before SQLite 3.41. */
 int vtabi_is_interrupted(sqlite3 *db);
 
+/* Returns a number that is equal for the connections whose main databases are one database in
+ * memory. That is `fresh`, a random number, unless an earlier call has seen the database. */
+sqlite3_uint64 vtabi_identify_memory(sqlite3 *db, sqlite3_uint64 fresh);
+
 /* Ringlet's VFS opens a path that begins like this in memory. No such file can exist. */
 #define VTABI_MEMORY_PREFIX "/proc/ringlet-memory/"
 

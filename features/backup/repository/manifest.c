@@ -121,7 +121,8 @@ static bool is_valid_path(const char *path, bool is_log)
                strncmp(path, BACKUP_LOGS_PREFIX, strlen(BACKUP_LOGS_PREFIX)) == 0;
     return strlen(path) <= PATH_LEN_MAX && backup_objects_is_valid_key(path) &&
            (strncmp(path, "store/", strlen("store/")) == 0 ||
-            strcmp(path, "catalog/data.mdb") == 0 || strcmp(path, "LOCK") == 0);
+            strcmp(path, "catalog/data.mdb") == 0 || strcmp(path, "LOCK") == 0 ||
+            strcmp(path, BACKUP_DATABASE_PATH) == 0);
 }
 
 static void decode_node(struct decoder *d, struct base_slice object, bool has_checksums,
@@ -155,6 +156,8 @@ static void decode_node(struct decoder *d, struct base_slice object, bool has_ch
             file->tag = get_text(d, walk.value, "tag");
             check_member(d, backupi_is_valid_id(file->tag), "tag");
         }
+        if (has_member(walk.value, "mode"))
+            file->mode = (unsigned)get_number(d, walk.value, "mode", 0777);
         if (has_checksums)
             file->checksum = get_hash(d, walk.value, "checksum");
     }
@@ -319,6 +322,8 @@ static void put_files(struct base_json_writer *w, const struct backup_node *node
         base_json_u64(w, "size", file->size_bytes);
         if (file->tag)
             base_json_str(w, "tag", file->tag);
+        if (file->mode)
+            base_json_u64(w, "mode", file->mode);
         if (has_checksums)
             put_hash(w, "checksum", file->checksum);
         base_json_close_object(w);

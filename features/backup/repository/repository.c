@@ -211,6 +211,14 @@ const struct backup_node *backup_find_node(const struct backup_set *backup,
     return NULL;
 }
 
+const struct backup_file *backup_find_database(const struct backup_set *backup)
+{
+    for (size_t i = 0; i < backup->nodes->file_count; i++)
+        if (strcmp(backup->nodes->files[i].path, BACKUP_DATABASE_PATH) == 0)
+            return &backup->nodes->files[i];
+    return NULL;
+}
+
 uint64_t backup_get_size(const struct backup_set *backup)
 {
     uint64_t size = 0;

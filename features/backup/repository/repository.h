@@ -18,6 +18,8 @@ struct model_schema;
 struct ring_state;
 
 #define BACKUP_LOGS_PREFIX "logs/"
+/* The path of the SQLite database file among the files of the store beside it. */
+#define BACKUP_DATABASE_PATH "database"
 #define BACKUP_NEWEST INT64_MAX
 enum {
     BACKUP_ID_SIZE = 48,
@@ -33,6 +35,7 @@ struct backup_file {
     uint64_t size_bytes;
     /* The 64-bit XXH3. It is 0 in an encrypted backup, where it would betray the contents. */
     uint64_t checksum;
+    unsigned mode;   /* the permissions of the database file; 0 for any other */
     bool is_damaged; /* set only by backup_verify(), in the backups that it has loaded */
 };
 
@@ -114,6 +117,8 @@ void backup_free(struct backup_set *backup); /* accepts NULL */
 /* Returns the node with this host ID, or NULL. */
 const struct backup_node *backup_find_node(const struct backup_set *backup,
                                            struct base_uuid host_id);
+/* Returns the SQLite database file of the backup's first node, or NULL. */
+const struct backup_file *backup_find_database(const struct backup_set *backup);
 /* Returns the total size of the backup's files. */
 uint64_t backup_get_size(const struct backup_set *backup);
 

@@ -301,7 +301,7 @@ static int fetch_files(struct backup_restore *r, bool is_dry_run, struct base_er
     for (size_t n = 0; n < backup->node_count; n++)
         for (size_t i = 0; rc == BASE_OK && i < backup->nodes[n].file_count; i++) {
             const struct backup_file *file = &backup->nodes[n].files[i];
-            if (r->is_copy ||
+            if ((r->is_copy && strcmp(file->path, BACKUP_DATABASE_PATH) != 0) ||
                 (has_prefix(file, SSTABLE_PREFIX)
                      ? lacks_key(&f)
                      : has_prefix(file, STORE_PREFIX) || has_prefix(file, BACKUP_LOGS_PREFIX)))

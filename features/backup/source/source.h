@@ -17,11 +17,24 @@ struct backup_member {
     struct base_buf response;
 };
 
+/* The SQLite database file beside a data directory. BEGIN and END enclose the instant of the
+ * checkpoint, and END returns STALE if the two do not agree. SAVE then writes the file to `path`,
+ * unless that is NULL, and releases it. */
+enum backup_database_step { BACKUP_DATABASE_BEGIN, BACKUP_DATABASE_END, BACKUP_DATABASE_SAVE };
+struct backup_database {
+    int (*run_step)(struct backup_database *database, enum backup_database_step step,
+                    const char *path, struct base_err *err);
+    /* After a failure, which these record, the backup continues without the file. */
+    int rc;
+    struct base_err err;
+};
+
 /* The caller sets the members up to `ctx`, which are borrowed, and zeroes the others. A clone gets
  * all members before `members`. One thread at a time may use a source. */
 struct backup_source {
     struct node_session *session; /* on the data directory `dir`; NULL for a cluster */
     const char *dir;
+    struct backup_database *database;     /* NULL unless `dir` has one */
     const struct node_location *location; /* of the cluster */
     const struct net_tls_config *tls;
     const char *secret_file; /* if NULL, the token that each node has published is used */

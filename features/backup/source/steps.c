@@ -1,11 +1,14 @@
 /* `ringlet backup create`: takes checkpoints of one instant on all nodes, and copies them
  * (docs/design/backups.md). A checkpoint has the ID of its backup. The marks of a follower are
  * taken by the same steps, which README.md lists. */
+#include <limits.h>
 #include <stdio.h>
+#include <sys/stat.h>
 
 #include "base/c_locale.h"
 #include "base/clock.h"
 #include "base/json.h"
+#include "features/backup/local/checkpoint.h"
 #include "features/backup/source/source_private.h"
 #include "features/backup/target/target.h"
 #include "model/schema/schema.h"
@@ -129,6 +132,47 @@ static void compare_epochs(struct backup_source *s)
                                  newest->name);
 }
 
+/* Runs a step of the database file, if there is one. Returns BUSY if it has missed the instant. */
+static int run_file_step(struct backup_source *s, enum backup_database_step step, const char *path,
+                         struct base_err *err)
+{
+    struct backup_database *d = s->database;
+    if (!d || d->rc != BASE_OK)
+        return BASE_OK;
+
+    const int rc = d->run_step(d, step, path, &d->err);
+    if (rc != BASE_OK)
+        (void)d->run_step(d, BACKUP_DATABASE_SAVE, NULL, NULL);
+    if (rc == BASE_E_STALE)
+        return base_err_set(err, BASE_E_BUSY, "%s", d->err.text);
+    d->rc = rc;
+    return BASE_OK;
+}
+
+/* Adds the database file to the checkpoint's directory, with which it is read and removed. */
+static int add_database(struct backup_source *s, struct base_err *err)
+{
+    struct backup_node *node = s->backup->nodes;
+    char path[2 * PATH_MAX];
+    struct stat st;
+    snprintf(path, sizeof path, "%s/" BACKUP_CHECKPOINTS_DIR "/%s/" BACKUP_DATABASE_PATH,
+             node->name, s->backup->id);
+    BASE_TRY(run_file_step(s, BACKUP_DATABASE_SAVE, path, err));
+    if (s->database->rc != BASE_OK)
+        return BASE_OK;
+    if (stat(path, &st) != 0)
+        return base_err_errno(err, "examine", path);
+
+    struct backup_file *files =
+        base_arena_alloc(&s->backup->arena, (node->file_count + 1) * sizeof *files);
+    if (!files)
+        return base_err_no_memory(err, NULL);
+    node->files = memcpy(files, node->files, node->file_count * sizeof *files);
+    files[node->file_count++] = (struct backup_file){
+        BACKUP_DATABASE_PATH, .size_bytes = (uint64_t)st.st_size, .mode = st.st_mode & 0777};
+    return BASE_OK;
+}
+
 /* Makes one attempt, and returns BUSY if another may succeed. Writes may then still be held. */
 static int try_checkpoints(struct backup_source *s, struct base_err *err)
 {
@@ -137,6 +181,7 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
     if (holds)
         BASE_TRY(wait_for_hold_limits(s, err));
 
+    BASE_TRY(run_file_step(s, BACKUP_DATABASE_BEGIN, NULL, err));
     const uint64_t began_ns = base_clock_mono(node_real_clock()).ns;
     int rc = run_step(s, s->takes_marks ? "mark" : "begin", holds ? "--hold" : NULL,
                       holds ? HOLD_TIMEOUT_MS : WRITE_TIMEOUT_MS, err);
@@ -152,6 +197,7 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
     }
     BASE_TRY(rc);
 
+    BASE_TRY(run_file_step(s, BACKUP_DATABASE_END, NULL, err));
     BASE_TRY(check_step(s, holds, err));
     if (holds) {
         BASE_TRY(run_step(s, "resume", NULL, PROBE_TIMEOUT_MS, err));
@@ -168,6 +214,8 @@ static int try_checkpoints(struct backup_source *s, struct base_err *err)
             rc = backup_add_node(s->backup, m->name, base_buf_view(&m->response), err);
     }
     backup_set_time(s->backup, end_us, duration_us);
+    if (rc == BASE_OK && s->database && s->backup->node_count)
+        rc = add_database(s, err);
     return rc == BASE_E_STALE ? BASE_E_BUSY : rc;
 }
 

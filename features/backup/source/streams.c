@@ -303,7 +303,7 @@ static int describe_stream(const struct backupi_stream *stream, const struct bac
     for (size_t i = 0; i < stream->log_count; i++) {
         const struct backup_log *log = &stream->logs[i];
         out->files[i] =
-            (struct backup_file){log->path, NULL, log->size_bytes, log->checksum, false};
+            (struct backup_file){log->path, NULL, log->size_bytes, .checksum = log->checksum};
     }
     return BASE_OK;
 }

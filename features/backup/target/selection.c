@@ -70,7 +70,8 @@ static void add_keyspace(struct backupi_selection *s, const struct model_keyspac
     k->is_whole |= !table;
 
     for (size_t i = 0; i < keyspace->table_count; i++)
-        if (selects(table, keyspace->tables[i]))
+        if (selects(table, keyspace->tables[i]) &&
+            !(s->target->omits_pages && model_is_database_table(keyspace->tables[i]->name)))
             add_table(s, keyspace->tables[i]);
 }
 

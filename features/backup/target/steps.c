@@ -396,8 +396,8 @@ static int run_restore(struct restore *r, struct base_err *err)
         if (!r->target->is_cluster &&
             base_slice_equal(t->name, BASE_SLICE_LIT(MODEL_DATABASE_HEAD)))
             backupi_warn(&r->selection,
-                         "only a node can serve the ordinary tables of %.*s; run `ringlet node "
-                         "--data` on the target, and use VACUUM INTO if you need an SQLite file",
+                         "only a node can serve the ordinary tables of %.*s; to get an SQLite "
+                         "file instead, restore that keyspace to a new name such as app.db",
                          BASE_SLICE_ARG(t->keyspace));
     }
 

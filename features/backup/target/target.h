@@ -15,6 +15,7 @@
 struct backup_target {
     const char *name; /* a cluster's URL, or a data directory, which need not exist */
     bool is_cluster;
+    bool omits_pages; /* the caller writes the ordinary tables to a file */
     /* Opens the target, or `staged_dir` if that is not NULL. Freeing the session closes it. */
     int (*open)(void *ctx, const char *staged_dir, struct node_session **out, struct base_err *err);
     backup_topology_fn *get_topology;

@@ -52,6 +52,23 @@ static bool parse_attach(struct sqli_parser *p)
     return true;
 }
 
+/* Skips an argument such as "INDEX by_city (city)", which counts as an option of the virtual table.
+ * Returns false, having consumed nothing, for any other, such as "index VARCHAR(10)". */
+static bool skip_index(struct sqli_parser *p)
+{
+    const struct base_slice column = sqli_parser_peek(p, 3);
+    if (!sql_token_is(p->token, "index") || !sql_is_name(sqli_parser_peek(p, 1)) ||
+        !sql_token_is(sqli_parser_peek(p, 2), "(") || !sql_is_name(column) ||
+        strchr("'0123456789", column.data[0]))
+        return false;
+
+    for (int depth = 0; p->token.len && (depth || !sqli_parser_is_at_end(p));) {
+        const struct base_slice token = sqli_parser_take(p);
+        depth += sql_token_is(token, "(") - sql_token_is(token, ")");
+    }
+    return true;
+}
+
 /* Appends the argument that `p` has parsed since it was in the state `start` to the list at *end,
  * and advances that. */
 static void add_element(struct sqli_parser *p, struct sqli_parser start, struct sql_element element,
@@ -85,10 +102,11 @@ static void parse_arguments(struct sqli_parser *p)
         const int column_count = p->out->column_count;
         const size_t stored_len = stored.len;
 
-        const bool is_option = sql_token_is(sqli_parser_peek(p, 1), "=");
-        if (is_option)
+        const bool is_index = skip_index(p),
+                   is_option = is_index || sql_token_is(sqli_parser_peek(p, 1), "=");
+        if (is_option && !is_index)
             sqli_parse_option(p);
-        else if (!parse_attach(p))
+        else if (!is_option && !parse_attach(p))
             sqli_parse_table_element(p);
         if (!sqli_parser_is_at_end(p))
             sqli_parser_fail_syntax(p, "a comma");

@@ -64,7 +64,6 @@ CREATE VIRTUAL TABLE old_attached USING ringlet(lab.old);
 .reopen
 SELECT *, at = '2026-12-01 10:00:00.000500' FROM old WHERE at = '2026-12-01 10:00:00.000999';
 SELECT *, at = '2026-12-01 10:00:00.000500' FROM old_attached WHERE at = '2026-12-01 10:00:00.000999';
-DROP TABLE old;
-CREATE VIRTUAL TABLE old USING ringlet(keyspace='lab', at DATETIME(6) PRIMARY KEY, s TIMESTAMP(6), t TIME(6), n DATETIME(9));
+CREATE VIRTUAL TABLE old_again USING ringlet(keyspace='lab', table='old', at DATETIME(6) PRIMARY KEY, s TIMESTAMP(6), t TIME(6), n DATETIME(9));
 SELECT ringlet_cql('ALTER TABLE lab.old WITH extensions = {''sqlite_times'': ''1''}');
-SELECT * FROM old WHERE at = '2026-12-01 10:00';
+SELECT * FROM old_again WHERE at = '2026-12-01 10:00';
