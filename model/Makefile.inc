@@ -100,6 +100,7 @@ libmodel_la_SOURCES = \
 	model/schema/codec_private.h \
 	model/schema/compaction.c \
 	model/schema/database.h \
+	model/schema/hidden.h \
 	model/schema/compaction.h \
 	model/schema/constraint.c \
 	model/schema/constraint.h \

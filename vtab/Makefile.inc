@@ -118,6 +118,8 @@ libvtab_la_SOURCES = \
 	vtab/schema/reconcile.h \
 	vtab/schema/registry.c \
 	vtab/schema/registry.h \
+	vtab/schema/steps.c \
+	vtab/schema/steps.h \
 	vtab/schema/table.h \
 	vtab/search/ranked.c \
 	vtab/search/search.c \

@@ -34,6 +34,7 @@
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
 #include "vtab/schema/registry.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 #include "vtab/write/write.h"
@@ -169,7 +170,7 @@ static int create_or_compare(struct vtabi_table *table, const struct sql_definit
     }
 
     bool exists;
-    BASE_TRY(node_create_table(table->site->session, &cql, &exists, err));
+    BASE_TRY(vtabi_steps_create(table->site, cql, &exists, err));
     if (!exists)
         return BASE_OK;
     if (table->is_mirrored && !vtabi_is_running(table->host->db, "CREATE VIRTUAL TABLE IF"))

@@ -3,6 +3,7 @@
 
 #include "cql/auth/permission.h"
 #include "model/schema/database.h"
+#include "model/schema/hidden.h"
 #include "model/schema/legacy.h"
 #include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
@@ -347,7 +348,7 @@ int vtab_define_tables(sqlite3 *db, struct base_err *err)
         model_schema_keyspace(schema, BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE));
     int rc = BASE_OK;
     for (size_t i = 0; rc == BASE_OK && all && i < all->table_count; i++)
-        if (vtabi_get_sql_name(all->tables[i]).len)
+        if (vtabi_get_sql_name(all->tables[i]).len && !model_table_is_hidden(all->tables[i]))
             rc = define_table(site, schema, all->tables[i], err);
     model_schema_release(schema);
     return rc == BASE_OK ? vtabi_exec(db, err, "COMMIT") : rc;

@@ -2,6 +2,7 @@
 #include "bindings/c/store.h"
 
 #include "model/schema/database.h"
+#include "model/schema/hidden.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/system_keyspaces.h"
 #include "model/sql/text/alter.h"
@@ -69,7 +70,8 @@ int ringlet_list_tables(struct ringlet_store *store,
         const struct model_keyspace *keyspace = &schema->keyspaces[k];
         for (size_t i = 0; rc == BASE_OK && i < keyspace->table_count; i++)
             if (!model_is_system_keyspace(keyspace->name) &&
-                !model_is_database_table(keyspace->tables[i]->name))
+                !model_is_database_table(keyspace->tables[i]->name) &&
+                !model_table_is_hidden(keyspace->tables[i]))
                 rc = report_table(op.node, schema, keyspace->tables[i], each, context);
     }
 

@@ -12,6 +12,7 @@
 #include "cql/ddl/ddl_private.h"
 #include "cql/function/mask.h"
 #include "cql/parse/parse.h"
+#include "model/schema/hidden.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/type/key.h"
@@ -794,9 +795,15 @@ int cqli_analyze_table(struct cqli_analysis *a)
         return table_not_found_error(a, a->out->change.keyspace);
     BASE_TRY(rc);
 
-    /* IF EXISTS and IF NOT EXISTS may leave nothing to do. */
     const struct model_table *old =
         model_schema_table(a->context->schema, keyspace->name, s->target.name);
+    if (create && old && model_table_is_hidden(old) && !a->context->compares_only)
+        return base_err_set(a->err, BASE_E_INVALID,
+                            "An SQL transaction is creating table %.*s; try again, or run DROP "
+                            "TABLE if its client has gone",
+                            BASE_SLICE_ARG(old->name));
+
+    /* IF EXISTS and IF NOT EXISTS may leave nothing to do. */
     a->out->change.name = s->target.name;
     a->out->nothing = s->conditional && (create ? old != NULL : old == NULL);
     if (a->out->nothing)

@@ -13,6 +13,7 @@
 #include "cql/ddl/ddl_private.h"
 #include "cql/ddl/describe.h"
 #include "cql/exec.h"
+#include "model/schema/hidden.h"
 #include "model/type/type.h"
 
 struct describe {
@@ -256,7 +257,8 @@ static int put_tables(struct describe *d, const struct model_keyspace *keyspace)
     qsort(list, keyspace->table_count, sizeof *list, compare_named);
     for (size_t i = 0; i < keyspace->table_count; i++)
         /* A view is printed with its base table. */
-        if (!((const struct model_table *)list[i].object)->view)
+        if (!((const struct model_table *)list[i].object)->view &&
+            !model_table_is_hidden(list[i].object))
             BASE_TRY(put_table(d, list[i].object));
     return BASE_OK;
 }

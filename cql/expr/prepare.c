@@ -3,6 +3,7 @@
 #include "cql/core/context.h"
 #include "cql/expr/expr.h"
 #include "cql/parse/parse.h"
+#include "model/schema/hidden.h"
 #include "model/schema/schema.h"
 
 int cqli_prepare_no_memory(struct cqli_prepare *p)
@@ -54,7 +55,7 @@ int cqli_prepare_table(struct cqli_prepare *p, const struct cql_name *name,
             continue;
         has_keyspace = has_keyspace || model_schema_keyspace(schemas[i], keyspace);
         *out = model_schema_table(schemas[i], keyspace, name->name);
-        if (*out)
+        if (*out && !model_table_is_hidden(*out))
             return BASE_OK;
     }
 

@@ -42,6 +42,7 @@ enum node_relay_kind {
     /* table ID, replica u8, timeout in nanoseconds le64, a request to the leader of a database
      * (model/database/messages.h) -> its reply */
     NODE_RELAY_LEADER,
+    NODE_RELAY_CHECK_DROP, /* table IDs -> nothing; it fails if NODE_RELAY_DROP is not allowed */
 };
 enum { NODE_RELAY_HAS_NEWEST = 2 };
 enum {

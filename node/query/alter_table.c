@@ -5,8 +5,11 @@
 #include <stdlib.h>
 
 #include "base/json.h"
+#include "base/scoped.h"
 #include "cql/cql.h"
 #include "model/schema/change.h"
+#include "model/schema/guardrails.h"
+#include "model/schema/hidden.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/type/type.h"
@@ -270,6 +273,13 @@ static int relay_change(struct node_session *session, const struct model_schema 
     return rc;
 }
 
+static int report_conflict(const struct model_table *table, struct base_err *err)
+{
+    return base_err_set(err, BASE_E_CONFLICT,
+                        "another connection has altered table %.*s.%.*s; try again",
+                        BASE_SLICE_ARG(table->keyspace), BASE_SLICE_ARG(table->name));
+}
+
 /* Implements node_ddl_fn for the alteration at `ctx`. */
 static int analyze_alteration(struct node_session *session, struct base_arena *arena,
                               const struct model_schema *schema, void *ctx,
@@ -277,9 +287,7 @@ static int analyze_alteration(struct node_session *session, struct base_arena *a
 {
     const struct node_alteration *a = ctx;
     if (!is_unchanged(a->table, model_schema_table_by_id(schema, a->table->id)))
-        return base_err_set(err, BASE_E_CONFLICT,
-                            "another connection has altered table %.*s.%.*s; try again",
-                            BASE_SLICE_ARG(a->table->keyspace), BASE_SLICE_ARG(a->table->name));
+        return report_conflict(a->table, err);
 
     *nothing = session->node->backend->relay != NULL;
     if (!*nothing) {
@@ -299,11 +307,69 @@ int node_alter_table(struct node_session *session, const struct node_alteration 
     return node_run_ddl(session, analyze_alteration, (void *)(uintptr_t)alteration, err);
 }
 
+/* Altering in a transaction. */
+
+int nodei_check_guardrails(struct node *node, const struct model_schema *schema,
+                           const struct model_change *change, struct base_err *err)
+{
+    return model_change_check_guardrails(schema, change,
+                                         nodei_settings_forbidden_changes(&node->settings), err);
+}
+
+int node_defer_alteration(struct base_arena *arena, const struct model_schema *schema,
+                          const struct node_alteration *a, struct node_deferred_alteration *out,
+                          struct base_err *err)
+{
+    struct base_buf encoded;
+    base_buf_init_in_arena(&encoded, arena, NODE_CHANGE_SIZE_MAX);
+    if (!is_unchanged(a->table, model_schema_table_by_id(schema, a->table->id)))
+        return report_conflict(a->table, err);
+    BASE_TRY(base_err_explain(err, encode_alteration(a, &encoded), "alter"));
+
+    *out = (struct node_deferred_alteration){
+        .origin = model_schema_extract(schema, model_schema_table_by_id(schema, a->table->id)),
+        .encoded = base_buf_view(&encoded),
+        .creates_index = a->create_index != NULL};
+    return out->origin ? BASE_OK : base_err_no_memory(err, NULL);
+}
+
+int node_draft_alteration(struct node *node, const struct node_deferred_alteration *deferred,
+                          struct model_schema **schema, struct base_buf *changes,
+                          struct base_err *err)
+{
+    /* The transaction's rows already use the IDs that new columns are to get. */
+    const struct model_table *old = deferred->origin->tables_by_id[0];
+    struct base_reader in = base_reader(deferred->encoded);
+    struct node_alteration a = {0};
+    if (!nodei_decode_alteration(&in, *schema, &a) || !is_unchanged(old, a.table) ||
+        a.table->next_column_id != old->next_column_id ||
+        a.table->next_index_id != old->next_index_id)
+        return report_conflict(old, err);
+
+    BASE_AUTO_ARENA(arena);
+    struct model_change change;
+    struct model_schema *next;
+    BASE_TRY(nodei_build_alteration(node, &arena, *schema, &a, &change, err));
+    BASE_TRY(nodei_check_masks(node, *schema, change.table_new, err));
+    BASE_TRY(nodei_check_guardrails(node, *schema, &change, err));
+    BASE_TRY(model_schema_apply(*schema, &change, &next, err));
+    model_schema_release(*schema);
+    *schema = next;
+    if (!changes)
+        return BASE_OK;
+
+    BASE_AUTO_BUF(encoded, NODE_CHANGE_SIZE_MAX);
+    base_buf_record(changes, model_change_encode(&change, &encoded));
+    base_buf_add_bytes(changes, base_buf_view(&encoded));
+    return base_err_explain(err, base_buf_end(changes), "alter");
+}
+
 /* Dropping. */
 
 struct removal {
     const struct base_uuid *ids;
     size_t count;
+    bool is_trial, is_only_if_hidden;
 };
 
 static bool is_removed(const struct removal *removal, const struct model_table *table)
@@ -316,7 +382,7 @@ int nodei_build_removal(struct base_arena *arena, const struct model_schema *sch
                         const struct base_uuid *ids, size_t id_count, struct model_change *change,
                         struct base_err *err)
 {
-    const struct removal removal = {ids, id_count};
+    const struct removal removal = {.ids = ids, .count = id_count};
     struct model_change *parts = base_arena_alloc(arena, (schema->table_count + 1) * sizeof *parts);
     size_t count = 0;
     if (!parts)
@@ -351,16 +417,36 @@ static int analyze_removal(struct node_session *session, struct base_arena *aren
     const struct removal *removal = ctx;
     BASE_TRY(nodei_build_removal(arena, schema, removal->ids, removal->count, change, err));
     *nothing = change->kind == MODEL_CHANGE_TABLES_REPLACE && !change->part_count;
-    if (*nothing || !session->node->backend->relay)
+    if (!*nothing && removal->is_only_if_hidden)
+        *nothing = !model_table_is_hidden(model_schema_table_by_id(schema, removal->ids[0]));
+    if (*nothing)
         return BASE_OK;
 
-    *nothing = true;
-    return relay_change(session, schema, NODE_RELAY_DROP,
+    *nothing = removal->is_trial || session->node->backend->relay;
+    if (!session->node->backend->relay)
+        return removal->is_trial ? nodei_check_guardrails(session->node, schema, change, err)
+                                 : BASE_OK;
+    return relay_change(session, schema,
+                        removal->is_trial ? NODE_RELAY_CHECK_DROP : NODE_RELAY_DROP,
                         base_slice(removal->ids, removal->count * sizeof *removal->ids), err);
 }
 
 int node_drop_tables(struct node_session *session, const struct base_uuid *ids, size_t count,
                      struct base_err *err)
 {
-    return node_run_ddl(session, analyze_removal, &(struct removal){ids, count}, err);
+    return node_run_ddl(session, analyze_removal, &(struct removal){.ids = ids, .count = count},
+                        err);
+}
+
+int node_check_drop(struct node_session *session, const struct base_uuid *ids, size_t count,
+                    struct base_err *err)
+{
+    return node_run_ddl(session, analyze_removal, &(struct removal){ids, count, .is_trial = true},
+                        err);
+}
+
+int node_drop_hidden_table(struct node_session *session, struct base_uuid id, struct base_err *err)
+{
+    return node_run_ddl(session, analyze_removal,
+                        &(struct removal){&id, 1, .is_only_if_hidden = true}, err);
 }

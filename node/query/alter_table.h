@@ -32,10 +32,35 @@ struct node_alteration {
 BASE_MUST int node_alter_table(struct node_session *session,
                                const struct node_alteration *alteration, struct base_err *err);
 
+/* An alteration that a transaction keeps until it commits. */
+struct node_deferred_alteration {
+    struct model_schema *origin; /* has the version from which it was derived */
+    struct base_slice encoded;
+    bool creates_index;
+};
+/* Copies an alteration of a table of `schema` to `arena`. The caller releases out->origin. */
+BASE_MUST int node_defer_alteration(struct base_arena *arena, const struct model_schema *schema,
+                                    const struct node_alteration *alteration,
+                                    struct node_deferred_alteration *out, struct base_err *err);
+/* Replaces *schema, of which the caller has a reference, with the snapshot that the alteration
+ * would produce. Unless `changes` is NULL, it appends the encoded change with its length. It fails
+ * like node_alter_table(). */
+BASE_MUST int node_draft_alteration(struct node *node,
+                                    const struct node_deferred_alteration *deferred,
+                                    struct model_schema **schema, struct base_buf *changes,
+                                    struct base_err *err);
+
 /* Drops the tables with these IDs and their materialized views. It skips those that do not exist.
  * The session must not be limited to CQL (node_is_cql_only()). */
 BASE_MUST int node_drop_tables(struct node_session *session, const struct base_uuid *ids,
                                size_t count, struct base_err *err);
+
+/* Only checks that node_drop_tables() would be allowed. */
+BASE_MUST int node_check_drop(struct node_session *session, const struct base_uuid *ids,
+                              size_t count, struct base_err *err);
+/* Drops the table if it is hidden. */
+BASE_MUST int node_drop_hidden_table(struct node_session *session, struct base_uuid id,
+                                     struct base_err *err);
 
 /* Returns false if the column is in the primary key or is a user type that is not frozen, or if its
  * table has materialized views or COMPACT STORAGE. */
@@ -52,6 +77,9 @@ BASE_MUST int nodei_build_alteration(struct node *node, struct base_arena *arena
                                      const struct model_schema *schema,
                                      const struct node_alteration *a, struct model_change *out,
                                      struct base_err *err);
+/* Returns the error of a guardrail that forbids the change. */
+BASE_MUST int nodei_check_guardrails(struct node *node, const struct model_schema *schema,
+                                     const struct model_change *change, struct base_err *err);
 /* Sets *change to the change of node_drop_tables(), which borrows from `schema` and `arena`. It is
  * a TABLES_REPLACE without parts if none of the tables exists. Returns NOMEM on failure. */
 BASE_MUST int nodei_build_removal(struct base_arena *arena, const struct model_schema *schema,

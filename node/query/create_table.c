@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "cql/cql.h"
 #include "model/schema/constraint.h"
+#include "model/schema/hidden.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/schema/table_options.h"
@@ -270,6 +271,9 @@ static int add_sql_extensions(struct base_arena *arena, struct model_table *tabl
     struct model_options *all = &table->options.extensions;
     BASE_TRY(model_options_set(arena, all, BASE_SLICE_LIT(MODEL_SQL_TIMES_KEY),
                                BASE_SLICE_LIT(MODEL_SQL_STRICT)));
+    if (d->is_hidden)
+        BASE_TRY(model_options_set(arena, all, BASE_SLICE_LIT(MODEL_SQL_HIDDEN_KEY),
+                                   BASE_SLICE_LIT("1")));
     if (!d->sql_name)
         return BASE_OK;
 

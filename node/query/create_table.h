@@ -19,6 +19,7 @@ struct node_definition {
     const char *owning_db;
     struct base_uuid id;
     bool is_uncommitted;
+    bool is_hidden; /* see model/schema/hidden.h */
 };
 
 /* Creates the table, whose times are spelled as in SQLite. If the name is taken, it only sets

@@ -184,6 +184,14 @@ static enum cql_progress start_change(struct cql_exec *exec)
     return CQL_DONE;
 }
 
+static enum cql_progress check_change(struct cql_exec *exec)
+{
+    struct nodei_relayed *r = nodei_relayed_of(exec);
+    const struct change *c = r->state;
+    exec->rc = nodei_check_guardrails(r->context.node, r->context.schema, &c->built, &exec->err);
+    return CQL_DONE;
+}
+
 static int prepare_alteration(struct nodei_relayed *r, struct node_alteration *a)
 {
     if (!nodei_decode_alteration(&r->in, r->context.schema, a))
@@ -214,7 +222,7 @@ static int prepare_removal(struct nodei_relayed *r, struct model_change *change)
     return r->prepared.accesses ? BASE_OK : nodei_relay_reject(r->err);
 }
 
-static int prepare_change(struct nodei_relayed *r, bool is_removal)
+static int prepare_change(struct nodei_relayed *r, uint8_t kind)
 {
     struct change *c = nodei_relay_new_state(r, sizeof *c);
     if (!c)
@@ -222,8 +230,9 @@ static int prepare_change(struct nodei_relayed *r, bool is_removal)
     if (r->epoch != r->context.schema->epoch)
         return base_err_set(r->err, BASE_E_STALE, "another schema change came first");
 
-    r->executor.start = start_change;
-    return is_removal ? prepare_removal(r, &c->built) : prepare_alteration(r, &c->alteration);
+    r->executor.start = kind == NODE_RELAY_CHECK_DROP ? check_change : start_change;
+    return kind != NODE_RELAY_ALTER ? prepare_removal(r, &c->built)
+                                    : prepare_alteration(r, &c->alteration);
 }
 
 /* The frame. */
@@ -288,7 +297,8 @@ static int prepare_body(struct nodei_relayed *r, uint8_t kind)
         return nodei_relay_prepare_leader_call(r);
     case NODE_RELAY_ALTER:
     case NODE_RELAY_DROP:
-        return prepare_change(r, kind == NODE_RELAY_DROP);
+    case NODE_RELAY_CHECK_DROP:
+        return prepare_change(r, kind);
     default:
         return nodei_relay_reject(r->err);
     }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "cql/cql.h"
+#include "model/schema/hidden.h"
 #include "model/schema/index_options.h"
 #include "model/schema/mask.h"
 #include "model/schema/table_options.h"
@@ -138,7 +139,7 @@ static void put_tables(struct nodei_fill *fill, const struct model_keyspace *key
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
-        if (table->view)
+        if (table->view || model_table_is_hidden(table))
             continue;
 
         nodei_fill_table_name(fill, table);
@@ -238,7 +239,7 @@ static void put_columns(struct nodei_fill *fill, const struct model_keyspace *ke
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
         bool compact = table->options.compact;
-        for (size_t k = 0; k < table->column_count; k++) {
+        for (size_t k = 0; !model_table_is_hidden(table) && k < table->column_count; k++) {
             struct model_column column = table->columns[k];
             if (compact && table->clustering_count == 0 && column.kind == MODEL_COLUMN_REGULAR)
                 column.kind = MODEL_COLUMN_STATIC;
@@ -371,7 +372,7 @@ static void put_indexes(struct nodei_fill *fill, const struct model_keyspace *ke
 {
     for (size_t i = 0; i < keyspace->table_count; i++) {
         const struct model_table *table = keyspace->tables[i];
-        for (size_t k = 0; k < table->index_count; k++) {
+        for (size_t k = 0; !model_table_is_hidden(table) && k < table->index_count; k++) {
             const struct model_index *index = &table->indexes[k];
 
             nodei_fill_table_name(fill, table);

@@ -23,6 +23,7 @@ script_tests += \
 	tests/proc/cluster_run_test \
 	tests/proc/commit_order_test \
 	tests/proc/one_commit_test \
+	tests/proc/schema_transaction_test \
 	tests/proc/concurrent_ddl_test \
 	tests/proc/database_salvage_test \
 	tests/proc/database_store_test \

@@ -118,9 +118,10 @@ def test_change_after_a_write(notes):
         with context.begin_transaction():
             op = Operations(context)
             op.execute("INSERT INTO teams VALUES (1, 'a')")
-            with pytest.raises(sa.exc.CompileError, match="autocommit_block"):
-                op.drop_column("notes", "price")
-            with context.autocommit_block():
+            if notes.url.host:
+                with pytest.raises(sa.exc.CompileError, match="autocommit_block"):
+                    op.drop_column("notes", "price")
+            with context.autocommit_block() if notes.url.host else contextlib.nullcontext():
                 op.drop_column("notes", "price")
     assert run(notes, "SELECT name FROM teams UNION ALL SELECT name FROM ringlet_columns('notes') WHERE name = 'price'") == [("a",)]
 

@@ -201,8 +201,9 @@ def test_refused_definitions(engine):
     with pytest.raises(sa.exc.OperationalError, match="ordinary table"):
         sa.Table("t", sa.MetaData(), Column("x", String), key(), sa.CheckConstraint("x < k"), ringlet_ttl=5).create(engine)
 
-    with pytest.raises(sa.exc.CompileError, match="commit first"):
-        run(engine, "BEGIN", sa.schema.CreateTable(Visit.__table__))
+    if engine.url.host:
+        with pytest.raises(sa.exc.CompileError, match="commit first"):
+            run(engine, "BEGIN", sa.schema.CreateTable(Visit.__table__))
 
     for column in Column("x", sa.ForeignKey(Visit.user)), Column("x", sa.JSON, ringlet_type="SET<INT>"):
         with pytest.raises(sa.exc.CompileError, match="partitioned table"):

@@ -7,6 +7,7 @@
 #include "vtab/connection/txn.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/registry.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/changed_files.h"
 #include "vtab/sqlite/peek.h"
 
@@ -53,8 +54,11 @@ void vtabi_decision_choose(struct vtabi_site *site)
     const uint64_t ordinary_rows =
         (uint64_t)sqlite3_total_changes64(host->db) - atomic_load(&host->row_counts.written);
 
-    site->deciding_schema = NULL;
-    if (site->temporary || !node_txn_has_writes(site->session) ||
+    /* Alterations are always prepared, because rows may depend on them, and the reverse. */
+    site->deciding_schema = site->has_drafts ? find_changed_file(site) : NULL;
+    if (site->has_drafts && !site->deciding_schema)
+        site->deciding_schema = "temp";
+    if (site->has_drafts || site->temporary || !node_txn_has_writes(site->session) ||
         !vtabi_site_can(site, VTABI_OWN_TABLES) || vtabi_txn_is_one_write(site))
         return;
 
@@ -80,9 +84,13 @@ int vtabi_decision_prepare(struct vtabi_site *site, struct base_err *err)
     BASE_TRY(node_prepare_begin(site->session, &site->preparation, err));
     site->has_followed = false;
     BASE_TRY(vtabi_decision_follow(site, err));
-    BASE_TRY(vtabi_registry_put_decision(site->host->db, site->deciding_schema, file,
-                                         site->preparation.id, err));
-    return node_prepare(site->session, &site->preparation, file, (struct base_slice){0}, err);
+    if (vtabi_get_path(site->host->db, site->deciding_schema))
+        BASE_TRY(vtabi_registry_put_decision(site->host->db, site->deciding_schema, file,
+                                             site->preparation.id, err));
+
+    BASE_AUTO_BUF(changes, VTABI_BUF_MAX);
+    BASE_TRY(vtabi_steps_put_changes(site, &changes, err));
+    return node_prepare(site->session, &site->preparation, file, base_buf_view(&changes), err);
 }
 
 /* Finishing. */
@@ -104,8 +112,10 @@ void vtabi_decision_finish(struct vtabi_site *site, bool is_committed)
     /* After an I/O error, only the file knows whether it has committed. */
     const bool is_durable =
         is_committed && vtabi_sync_database(site->host->db, site->deciding_schema, &err) == BASE_OK;
+    const enum node_verdict_of_file otherwise =
+        vtabi_get_path(site->host->db, site->deciding_schema) ? NODE_FILE_UNREAD : NODE_FILE_LACKS;
     if (node_prepare_end(site->session, &site->preparation,
-                         is_durable ? NODE_FILE_COMMITTED : NODE_FILE_UNREAD, &err) != BASE_OK)
+                         is_durable ? NODE_FILE_COMMITTED : otherwise, &err) != BASE_OK)
         sqlite3_log(SQLITE_WARNING, "ringlet: cannot end a transaction in %s yet: %s", site->dir,
                     base_err_text(&err));
 }

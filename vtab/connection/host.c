@@ -25,6 +25,7 @@
 #include "vtab/schema/aliases.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 
@@ -122,6 +123,7 @@ static void site_free(struct vtabi_site *site)
         sqlite3_free(site->options[i]);
     vtabi_owned_free(site);
     base_buf_fini(&site->vacated_names);
+    vtabi_steps_free(site);
     base_buf_fini(&site->copied_ids);
     sqlite3_free(site->participant);
     sqlite3_free(site->location);

@@ -3,6 +3,7 @@
 
 #include "node/session/sync.h"
 #include "vtab/connection/open.h"
+#include "vtab/schema/drops.h"
 
 #define BOTH_KINDS "a transaction that writes both ordinary and partitioned tables is not atomic"
 
@@ -53,10 +54,12 @@ int vtabi_mixed_check_write(const struct vtabi_site *site, bool deletes, struct 
     return is_refused ? refuse(deletes, err) : BASE_OK;
 }
 
-static int check_site(const struct vtabi_site *site, bool checks_servers, struct base_err *err)
+static int check_site(struct vtabi_site *site, bool checks_servers, struct base_err *err)
 {
-    if (site->drops)
+    if (site->drops && !vtabi_site_can(site, VTABI_DROP_ATOMICALLY))
         return refuse(true, err);
+    if (site->drops)
+        BASE_TRY(vtabi_drops_defer(site, err));
     if (site->host->unlogged && (site->has_updated || site->has_cql_write))
         return refuse(false, err);
 
@@ -70,7 +73,7 @@ int vtabi_mixed_commit(struct vtabi_site *site, vtabi_apply_fn *apply, struct ba
 {
     sqlite3 *db = site->host->db;
     struct vtabi_file *changed = find_changed_file(db), *file;
-    for (const struct vtabi_site *each = site->host->sites; changed && each; each = each->next)
+    for (struct vtabi_site *each = site->host->sites; changed && each; each = each->next)
         if (each->joined_count && !each->temporary)
             BASE_TRY(check_site(each, vtabi_file_checks_durability(changed), err));
 

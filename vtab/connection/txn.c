@@ -40,6 +40,7 @@
 #include "vtab/schema/lifetime.h"
 #include "vtab/schema/owned.h"
 #include "vtab/schema/partitioned.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/peek.h"
 #include "vtab/sqlite/statement.h"
 
@@ -200,7 +201,17 @@ int vtabi_txn_join(struct vtabi_table *table, struct base_err *err)
     return BASE_OK;
 }
 
-void vtabi_txn_leave(struct vtabi_table *table)
+/* Completes or undoes the schema changes in a cluster. SQLite allows no SQL here. */
+static void end_schema_changes(struct vtabi_site *site, bool is_committed)
+{
+    const bool was_in_vfs = site->host->is_in_vfs;
+    site->host->is_in_vfs = true;
+    vtabi_drops_end(site, is_committed);
+    vtabi_steps_end(site, is_committed);
+    site->host->is_in_vfs = was_in_vfs;
+}
+
+static void leave(struct vtabi_table *table, bool is_committed)
 {
     struct vtabi_site *site = table->site;
     if (!table->joined)
@@ -217,13 +228,19 @@ void vtabi_txn_leave(struct vtabi_table *table)
         vtabi_decision_finish(site, false); /* if SQLite has not reported the end */
         vtabi_pragmas_end_transaction(site);
         node_txn_end(site->session);
-        vtabi_drops_clear(site);
+        if (site->drops || site->steps)
+            end_schema_changes(site, is_committed);
         forget_counter_reads(site);
         base_buf_reset(&site->vacated_names);
         site->has_dropped = site->has_refused_rebuild = site->has_dropped_copy = false;
         site->has_failed_copy = site->must_roll_back = site->has_stored = false;
         site->recorded_scope = NODE_READS_SEPARATE;
     }
+}
+
+void vtabi_txn_leave(struct vtabi_table *table)
+{
+    leave(table, false);
 }
 
 static bool is_enlisted(const struct vtabi_site *site)
@@ -729,7 +746,8 @@ static int check_not_replaced(const struct vtabi_site *site, struct base_err *er
             t->binding->schema->epoch == node_schema_epoch(site->node))
             continue;
 
-        if (is_replaced(site, t->binding->table))
+        /* ROLLBACK TO has undone the writes to a table whose CREATE it has undone. */
+        if (is_replaced(site, t->binding->table) && !vtabi_steps_hide(site, t->binding->table))
             return base_err_set(err, BASE_E_CONFLICT,
                                 "table %s has been replaced; nothing was written: run the "
                                 "statement or the transaction again",
@@ -751,6 +769,9 @@ static int apply_writes(struct vtabi_site *site, struct base_err *err)
     BASE_TRY(site->deciding_schema ? vtabi_decision_prepare(site, err)
                                    : node_txn_apply(site->session, err));
     site->has_stored |= has_writes && !node_txn_has_writes(site->session);
+
+    if (site->steps && !site->has_drafts)
+        BASE_TRY(vtabi_steps_reveal(site, true, err));
 
     /* The writes come first, because they may hold the rows of a table that is dropped. */
     if (site->drops)
@@ -796,12 +817,18 @@ static int commit_site(struct vtabi_site *site, struct base_err *err)
     BASE_TRY(vtabi_owned_prepare_commit(site, err));
     BASE_TRY(vtabi_txn_lock_files(site->host, err));
 
+    if (site->steps)
+        BASE_TRY(vtabi_steps_reveal(site, false, err));
+    if (site->has_drafts) /* a prepared transaction keeps other schema changes away */
+        BASE_TRY(vtabi_owned_mark_drops(site, err));
+
     vtabi_decision_choose(site);
     BASE_TRY(vtabi_mixed_commit(site, apply_writes, err));
     if (!site->preparation.id && (site->has_updated || site->has_cql_write))
         BASE_TRY(vtabi_sync_if_full(site, true, err));
 
-    BASE_TRY(vtabi_owned_mark_drops(site, err));
+    if (!site->has_drafts)
+        BASE_TRY(vtabi_owned_mark_drops(site, err));
     return order_commits(site, err);
 }
 
@@ -874,7 +901,7 @@ static void leave_ended_transaction(struct vtabi_table *table, bool is_committed
     if (table->joined && table->site->joined_count == 1)
         vtabi_owned_end_transaction(table->site, is_committed);
     table->is_new &= !(is_committed && table->wrote);
-    vtabi_txn_leave(table);
+    leave(table, is_committed);
 }
 
 int vtabi_txn_commit(sqlite3_vtab *vtab)
@@ -919,6 +946,7 @@ int vtabi_txn_release(sqlite3_vtab *vtab, int level)
     if (site->savepoint_count > level)
         site->savepoint_count = level;
     node_txn_savepoint_release(site->session, level);
+    vtabi_steps_release(site, level);
     return SQLITE_OK;
 }
 
@@ -931,6 +959,7 @@ int vtabi_txn_rollback_to(sqlite3_vtab *vtab, int level)
     if (site->savepoint_count > level + 1)
         site->savepoint_count = level + 1;
     node_txn_rollback_to(site->session, level);
+    vtabi_steps_roll_back_to(site, level);
     return SQLITE_OK;
 }
 

@@ -16,6 +16,7 @@
 #include "features/admin/admin.h"
 #include "features/push/request.h"
 #include "model/schema/system_keyspaces.h"
+#include "vtab/schema/steps.h"
 
 struct listing {
     struct vtabi_table_function function; /* must be first */
@@ -173,7 +174,8 @@ static int fill_tables(struct vtabi_site *site, struct base_buf *rows, struct ba
         if (model_is_system_keyspace(schema->keyspaces[k].name))
             continue; /* Internal tables are hidden, like sqlite_schema. tablestats reports them. */
         for (size_t t = 0; t < schema->keyspaces[k].table_count; t++)
-            if (!model_is_database_table(schema->keyspaces[k].tables[t]->name))
+            if (!model_is_database_table(schema->keyspaces[k].tables[t]->name) &&
+                !vtabi_steps_hide(site, schema->keyspaces[k].tables[t]))
                 put_table_row(rows, site, schema->keyspaces[k].tables[t]);
     }
     model_schema_release(schema);

@@ -620,7 +620,8 @@ static const struct function {
     {"ringlet_cql", -1, SQLITE_DIRECTONLY | SQLITE_SUBTYPE | SQLITE_RESULT_SUBTYPE, cql_function,
      CONSOLE_SQL},
     /** `ringlet_alter(statement)`: Runs SQLite's `ALTER TABLE`, `CREATE INDEX` or `DROP INDEX`,
-     * and returns NULL. On a partitioned table it makes one atomic change, outside transactions. */
+     * and returns NULL. On a partitioned table it makes one atomic change, which in a cluster
+     * must be outside transactions. */
     {"ringlet_alter", 1, SQLITE_DIRECTONLY, alter_function, APPLICATION_SQL},
     /** `ringlet_source(file)`: Runs a file of CQL statements. */
     {"ringlet_source", 1, SQLITE_DIRECTONLY, source_function, TRUSTED_SQL},

@@ -4,6 +4,7 @@
 #include "vtab/functions/functions.h"
 
 #include "model/schema/database.h"
+#include "model/schema/hidden.h"
 #include "model/schema/sql_definition.h"
 #include "node/query/verdicts.h"
 #include "vtab/schema/mirror.h"
@@ -152,7 +153,8 @@ static int drop_obsolete_tables(sqlite3 *db, const char *schema,
 static int put_table_names(const struct model_keyspace *keyspace, struct base_buf *out)
 {
     for (size_t i = 0; i < keyspace->table_count; i++)
-        if (!model_is_database_table(keyspace->tables[i]->name))
+        if (!model_is_database_table(keyspace->tables[i]->name) &&
+            !model_table_is_hidden(keyspace->tables[i]))
             BASE_TRY(base_buf_printf(out, "%s%.*s.%.*s", out->len ? ", " : "",
                                      BASE_SLICE_ARG(keyspace->name),
                                      BASE_SLICE_ARG(keyspace->tables[i]->name)));
@@ -215,7 +217,8 @@ int vtabi_import_keyspace(struct vtabi_host *host, const char *name, struct base
         struct node_verdict verdict;
         if (vtabi_is_ambiguous(keyspace, keyspace->tables[i], &verdict))
             rc = import_verdict(&(struct import){host->db, names}, &verdict, err);
-        else if (!model_is_database_table(keyspace->tables[i]->name))
+        else if (!model_is_database_table(keyspace->tables[i]->name) &&
+                 !model_table_is_hidden(keyspace->tables[i]))
             rc = import_table(host, name, keyspace->tables[i], err);
     }
     if (rc == BASE_OK)

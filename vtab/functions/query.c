@@ -5,6 +5,7 @@
 #include "vtab/connection/txn.h"
 #include "vtab/functions/functions.h"
 #include "vtab/schema/owned.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/peek.h"
 
 #define VALUES_MAX (VTABI_ARGUMENTS_MAX - 1)
@@ -151,7 +152,15 @@ static int prepare_query(struct vtabi_site *site, struct base_slice text, struct
                          struct base_err *err)
 {
     BASE_TRY(vtabi_owned_check_cql(site, text, err));
-    return vtabi_suggest_connect(site, node_query_prepare(site->session, text, out, err), err);
+    int rc = node_query_prepare(site->session, text, out, err);
+
+    /* CQL cannot use a hidden table, even in the transaction that has created it. */
+    if (rc == BASE_E_INVALID && site->steps) {
+        base_err_clear(err);
+        BASE_TRY(vtabi_steps_reveal(site, true, err));
+        rc = node_query_prepare(site->session, text, out, err);
+    }
+    return vtabi_suggest_connect(site, rc, err);
 }
 
 static int run_query(struct vtabi_site *site, struct node_query *query, const struct values *values,

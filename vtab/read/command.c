@@ -3,6 +3,7 @@
 
 #include "base/consistency.h"
 #include "vtab/connection/txn.h"
+#include "vtab/schema/steps.h"
 
 /* Restricts the read to the columns that the statement uses. All columns are read if the
  * statement needs a row's TTL or write time, which are computed from all cells, or if the table has
@@ -115,7 +116,8 @@ static int push_down_filters(struct cursor *c, struct base_err *err)
     /* With an index, a lookup could not tell an absent row from one that does not match, and
      * could not be remembered for other operands. */
     if ((c->binding->table->index_count == 0 && !pushes_all) ||
-        ((c->route.notes_values || c->lookups) && vtabi_cursor_looks_up_rows(c)))
+        ((c->route.notes_values || c->lookups) && vtabi_cursor_looks_up_rows(c)) ||
+        (c->site->has_drafts && vtabi_steps_add_index(c->site, c->binding->table->id)))
         return BASE_OK;
 
     c->cmd.filters = filters->pushed;

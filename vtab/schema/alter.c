@@ -4,12 +4,16 @@
  *  1. It derives the schema change, and rewrites sqlite_schema in a transaction of its own.
  *  2. It makes that one change in the store or the cluster. This is the commit point.
  *  3. It reloads the schema, and commits the database file.
- * An altered table obeys its stored definition, so it is complete even if step 3 is lost. */
+ * An altered table obeys its stored definition, so it is complete even if step 3 is lost.
+ *
+ * Inside a transaction, step 2 only makes a draft (steps.h), and the caller's COMMIT commits
+ * both. */
 #include "vtab/schema/alter.h"
 
 #include "base/c_locale.h"
 #include "base/json.h"
 #include "model/schema/legacy.h"
+#include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
 #include "model/sql/text/token.h"
 #include "node/query/keyspace.h"
@@ -18,6 +22,7 @@
 #include "vtab/schema/inline_indexes.h"
 #include "vtab/schema/mirror.h"
 #include "vtab/schema/partitioned.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/statement.h"
 
 /* This change of the schema locks a file, and makes its other connections declare their tables
@@ -532,9 +537,12 @@ static int check_supported(struct vtabi_alter *a)
 static int check_alterable(const struct vtabi_alter *a)
 {
     const char *reason;
-    if (!sqlite3_get_autocommit(a->host->db))
-        reason = "ringlet_alter cannot change a partitioned table inside a transaction; COMMIT "
-                 "first, or use an ordinary table";
+    if (!sqlite3_get_autocommit(a->host->db) &&
+        (a->table->is_mirrored || a->found->view_count ||
+         model_table_get_outbox(a->schema, a->found) || !vtabi_steps_can_alter(a->table->site)))
+        reason =
+            "ringlet_alter cannot change a table that is shared, is pushed or has materialized "
+            "views inside a transaction; COMMIT first";
     else if (!vtabi_is_select_without_table(a->host->db))
         reason = "a statement uses a table; finish the other statements, and call ringlet_alter in "
                  "a SELECT without FROM";
@@ -554,7 +562,7 @@ static int check_alterable(const struct vtabi_alter *a)
 }
 
 /* Implements steps 1 and 2. */
-static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
+static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *name, bool is_draft)
 {
     BASE_TRY(vtabi_exec(a->host->db, a->err, NOTIFY, name->schema, name->schema));
     BASE_TRY(node_refresh_schema(a->table->site->session, true, a->err));
@@ -569,6 +577,8 @@ static int change_table(struct vtabi_alter *a, const struct vtabi_table_name *na
         BASE_TRY(alter_columns(a));
 
     BASE_TRY(vtabi_shadow_drop(a->table, a->err));
+    if (is_draft)
+        return vtabi_steps_alter(a->table->site, &a->change, a->err);
     BASE_TRY(vtabi_txn_lock_files(a->host, a->err));
     return node_alter_table(a->table->site->session, &a->change, a->err);
 }
@@ -602,10 +612,26 @@ static int commit_file(struct vtabi_alter *a, const struct vtabi_table_name *nam
     return vtabi_exec(a->host->db, a->err, "RELEASE ringlet_alter");
 }
 
+/* Executes the statement on the open partitioned table, as a part of the caller's transaction. */
+static int draft_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
+{
+    BASE_TRY(vtabi_txn_enlist(a->table->site, a->err));
+    BASE_TRY(vtabi_exec(a->host->db, a->err, "SAVEPOINT ringlet_alter"));
+
+    int rc = change_table(a, name, true);
+    if (rc == BASE_OK)
+        rc = commit_file(a, name);
+    if (rc != BASE_OK)
+        (void)!vtabi_exec(a->host->db, NULL, "ROLLBACK TO ringlet_alter; RELEASE ringlet_alter");
+    return rc;
+}
+
 /* Executes the statement on the open partitioned table. */
 static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *name)
 {
-    BASE_ASSERT(sqlite3_get_autocommit(a->host->db));
+    if (!sqlite3_get_autocommit(a->host->db))
+        return draft_table(a, name);
+
     const char *used = NULL;
     if (a->table->is_mirrored &&
         (a->statement.kind == SQL_DROP_COLUMN || a->statement.kind == SQL_RENAME_COLUMN))
@@ -616,7 +642,7 @@ static int alter_table(struct vtabi_alter *a, const struct vtabi_table_name *nam
      * transaction that has not read it. */
     int rc = used ? vtabi_exec(a->host->db, a->err, NOTIFY, "main", "main") : BASE_OK;
     if (rc == BASE_OK)
-        rc = change_table(a, name);
+        rc = change_table(a, name, false);
 
     /* After step 2, the error's code must not invite a retry. */
     if (rc == BASE_OK && commit_file(a, name) != BASE_OK)

@@ -12,6 +12,7 @@
 #include "node/query/verdicts.h"
 #include "vtab/connection/txn.h"
 #include "vtab/schema/owned.h"
+#include "vtab/schema/steps.h"
 #include "vtab/schema/table.h"
 
 #define OPEN_ERROR_LIFETIME_US 1000000 /* a statement that runs later tries to connect again */
@@ -194,18 +195,20 @@ static const struct model_table *find_in_schema(const struct vtabi_table *table,
 {
     if (table->is_owned)
         return vtabi_owned_find(table, table->site, schema);
-    return model_schema_table(schema, table->keyspace, table->cql_name);
+    const struct model_table *found = model_schema_table(schema, table->keyspace, table->cql_name);
+    return found && !vtabi_steps_hide(table->site, found) ? found : NULL;
 }
 
 int vtabi_table_look_up(const struct vtabi_table *table, struct model_schema **schema,
                         const struct model_table **found, struct base_err *err)
 {
-    *schema = node_schema(table->site->node);
+    *found = NULL;
+    BASE_TRY(vtabi_steps_get_schema(table->site, schema, err));
     *found = find_in_schema(table, *schema);
     if (!*found) {
         BASE_TRY(node_refresh_schema(table->site->session, true, err));
         model_schema_release(*schema);
-        *schema = node_schema(table->site->node);
+        BASE_TRY(vtabi_steps_get_schema(table->site, schema, err));
         *found = find_in_schema(table, *schema);
     }
 

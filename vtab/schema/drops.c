@@ -165,6 +165,24 @@ static int drop_with_cql(const struct vtabi_site *site, const char *name, struct
     return node_cql(site->session, base_slice_str(cql), &result, err);
 }
 
+/* Calls node_drop_tables() or node_check_drop() with the IDs of the tables. */
+static int pass_ids(const struct vtabi_site *site, bool is_trial, struct base_err *err)
+{
+    BASE_AUTO_BUF(ids, VTABI_BUF_MAX);
+    for (const struct vtabi_drop *drop = site->drops; drop; drop = drop->earlier)
+        base_buf_add(&ids, &drop->table_id, sizeof drop->table_id);
+    BASE_TRY(base_err_explain(err, base_buf_end(&ids), "DROP TABLE"));
+
+    return (is_trial ? node_check_drop : node_drop_tables)(
+        site->session, (const struct base_uuid *)ids.data, ids.len / sizeof(struct base_uuid), err);
+}
+
+int vtabi_drops_defer(struct vtabi_site *site, struct base_err *err)
+{
+    site->drops->is_deferred = true;
+    return pass_ids(site, true, err);
+}
+
 int vtabi_drops_commit(struct vtabi_site *site, struct base_err *err)
 {
     if (!vtabi_site_can(site, VTABI_DROP_ATOMICALLY)) {
@@ -172,23 +190,30 @@ int vtabi_drops_commit(struct vtabi_site *site, struct base_err *err)
             BASE_TRY(drop_with_cql(site, drop->cql_name, err));
             site->has_stored = true;
         }
-        return BASE_OK;
+    } else if (!site->drops->is_deferred) {
+        BASE_TRY(pass_ids(site, false, err));
+        site->has_stored = true;
     }
-
-    BASE_AUTO_BUF(ids, VTABI_BUF_MAX);
-    for (const struct vtabi_drop *drop = site->drops; drop; drop = drop->earlier)
-        base_buf_add(&ids, &drop->table_id, sizeof drop->table_id);
-
-    int rc = base_err_explain(err, base_buf_end(&ids), "DROP TABLE");
-    if (rc == BASE_OK)
-        rc = node_drop_tables(site->session, (const struct base_uuid *)ids.data,
-                              ids.len / sizeof(struct base_uuid), err);
-    site->has_stored |= rc == BASE_OK;
-    return rc;
+    return BASE_OK;
 }
 
-void vtabi_drops_clear(struct vtabi_site *site)
+void vtabi_drops_end(struct vtabi_site *site, bool is_committed)
 {
+    struct base_err err;
+    base_err_clear(&err);
+    if (is_committed && site->drops && site->drops->is_deferred &&
+        pass_ids(site, false, &err) != BASE_OK)
+        sqlite3_log(SQLITE_WARNING, "ringlet: table %s may remain, so drop it again: %s",
+                    site->drops->sql_name, base_err_text(&err));
+
     while (site->drops)
         remove_entry(&site->drops);
+}
+
+bool vtabi_drops_contain(const struct vtabi_site *site, struct base_uuid id)
+{
+    const struct vtabi_drop *drop = site->drops;
+    while (drop && !base_uuid_equal(drop->table_id, id))
+        drop = drop->earlier;
+    return drop != NULL;
 }

@@ -21,10 +21,13 @@ BASE_MUST int vtabi_drops_check_create(const struct vtabi_table *table, struct b
 BASE_MUST int vtabi_drops_update(struct vtabi_site *site, struct base_err *err);
 /* Updates site->drops, and returns INVALID if one of them may belong to a rebuild. */
 BASE_MUST int vtabi_drops_prepare_commit(struct vtabi_site *site, struct base_err *err);
-/* Deletes the tables that have passed that check, atomically except over cassandra://. */
+/* Puts the deletion off until a replicated database has committed, if it is going to be allowed. */
+BASE_MUST int vtabi_drops_defer(struct vtabi_site *site, struct base_err *err);
+/* Otherwise deletes the tables that have passed that check, atomically except over cassandra://. */
 BASE_MUST int vtabi_drops_commit(struct vtabi_site *site, struct base_err *err);
-/* Empties site->drops. It runs no SQL. */
-void vtabi_drops_clear(struct vtabi_site *site);
+/* Completes a deletion that was put off, and empties site->drops. It only logs a failure. */
+void vtabi_drops_end(struct vtabi_site *site, bool is_committed);
+bool vtabi_drops_contain(const struct vtabi_site *site, struct base_uuid id);
 
 /* An entry of site->drops. It owns its strings. */
 struct vtabi_drop {
@@ -32,6 +35,7 @@ struct vtabi_drop {
     struct base_uuid table_id;
     int64_t truncated_us; /* that of the table at the DROP */
     char *schema, *sql_name, *cql_name;
+    bool is_deferred; /* set in the newest entry, for all */
 };
 
 #endif

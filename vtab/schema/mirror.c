@@ -17,6 +17,7 @@
 #include "node/query/verdicts.h"
 #include "vtab/schema/inline_indexes.h"
 #include "vtab/schema/partitioned.h"
+#include "vtab/schema/steps.h"
 
 /* Names. */
 
@@ -50,16 +51,24 @@ struct base_slice vtabi_get_sql_name(const struct model_table *table)
     return is_staged ? BASE_SLICE_LIT("") : table->name;
 }
 
+static struct base_slice get_visible_name(const struct vtabi_host *host,
+                                          const struct model_table *table)
+{
+    return vtabi_steps_hide(host->default_site, table) ? BASE_SLICE_LIT("")
+                                                       : vtabi_get_sql_name(table);
+}
+
 /* Returns the table that SQL calls `name`, or NULL. Of several tables whose names differ only in
  * case, it returns the one in lower case, or else the first (but see vtabi_is_ambiguous()). */
-static const struct model_table *find_table(const struct model_schema *schema,
+static const struct model_table *find_table(const struct vtabi_host *host,
+                                            const struct model_schema *schema,
                                             struct base_slice keyspace, const char *name)
 {
     const struct base_slice wanted = base_slice_str(name);
     const struct node_cql_name usual = node_make_preferred_name(name, (struct base_uuid){{0}});
     const struct model_table *table =
         model_schema_table(schema, keyspace, base_slice_str(usual.text));
-    if (table && base_slice_equal_nocase(vtabi_get_sql_name(table), wanted))
+    if (table && base_slice_equal_nocase(get_visible_name(host, table), wanted))
         return table;
 
     const struct model_keyspace *all = model_schema_keyspace(schema, keyspace);
@@ -67,7 +76,7 @@ static const struct model_table *find_table(const struct model_schema *schema,
         table = all->tables[i];
         if ((base_slice_equal_nocase(table->name, wanted) ||
              base_slice_equal_nocase(get_entry(table, NODE_SQL_NAME_KEY), wanted)) &&
-            base_slice_equal_nocase(vtabi_get_sql_name(table), wanted))
+            base_slice_equal_nocase(get_visible_name(host, table), wanted))
             return table;
     }
     return NULL;
@@ -77,7 +86,8 @@ static const struct model_table *find_table(const struct model_schema *schema,
 static struct node_cql_name get_cql_name(const struct vtabi_host *host, const char *sql_name)
 {
     struct model_schema *schema = node_schema(host->default_site->node);
-    const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
+    const struct model_table *table =
+        find_table(host, schema, base_slice_str(host->keyspace), sql_name);
     const struct node_cql_name name =
         table ? copy_cql_name(table) : node_make_shared_name(sql_name);
     model_schema_release(schema);
@@ -87,7 +97,7 @@ static struct node_cql_name get_cql_name(const struct vtabi_host *host, const ch
 bool vtabi_mirror_has_table(const struct vtabi_host *host, const char *sql_name)
 {
     struct model_schema *schema = node_schema(host->default_site->node);
-    const bool exists = find_table(schema, base_slice_str(host->keyspace), sql_name) != NULL;
+    const bool exists = find_table(host, schema, base_slice_str(host->keyspace), sql_name) != NULL;
     model_schema_release(schema);
     return exists;
 }
@@ -99,9 +109,9 @@ void vtabi_mirror_list_names(const struct vtabi_host *host, struct base_buf *out
         model_schema_keyspace(schema, base_slice_str(host->keyspace));
     struct node_verdict unused;
     for (size_t i = 0; all && i < all->table_count; i++)
-        if (vtabi_get_sql_name(all->tables[i]).len &&
+        if (get_visible_name(host, all->tables[i]).len &&
             !vtabi_is_ambiguous(all, all->tables[i], &unused))
-            base_buf_addf(out, "%.*s%c", BASE_SLICE_ARG(vtabi_get_sql_name(all->tables[i])), 0);
+            base_buf_addf(out, "%.*s%c", BASE_SLICE_ARG(get_visible_name(host, all->tables[i])), 0);
     model_schema_release(schema);
 }
 
@@ -183,7 +193,8 @@ int vtabi_mirror_add_definition(const struct vtabi_host *host, const char *sql_n
 {
     BASE_TRY(base_buf_reserve(definitions, sizeof(struct base_uuid) + arguments.len + 2));
     struct model_schema *schema = node_schema(host->default_site->node);
-    const struct model_table *table = find_table(schema, base_slice_str(host->keyspace), sql_name);
+    const struct model_table *table =
+        find_table(host, schema, base_slice_str(host->keyspace), sql_name);
     if (table && !find_definition(table, base_buf_view(definitions)).len) {
         base_buf_add(definitions, &table->id, sizeof table->id);
         base_buf_addf(definitions, "%.*s%c", BASE_SLICE_ARG(arguments), 0);
@@ -258,9 +269,9 @@ char *vtabi_mirror_get_arguments(const struct vtabi_host *host, const char *sql_
                                  struct base_slice definitions)
 {
     struct model_schema *schema = node_schema(host->default_site->node);
-    char *text =
-        get_arguments(host->default_site->node, schema,
-                      find_table(schema, base_slice_str(host->keyspace), sql_name), definitions);
+    char *text = get_arguments(host->default_site->node, schema,
+                               find_table(host, schema, base_slice_str(host->keyspace), sql_name),
+                               definitions);
     model_schema_release(schema);
     return text;
 }
@@ -293,7 +304,7 @@ static int insert_row(sqlite3_stmt *insert, const struct vtabi_host *host,
                       struct base_slice definitions, struct base_err *err)
 {
     sqlite3 *db = sqlite3_db_handle(insert);
-    char *name = vtabi_strdup(vtabi_get_sql_name(table)),
+    char *name = vtabi_strdup(get_visible_name(host, table)),
          *arguments = enclose_arguments(
              db, get_arguments(host->default_site->node, schema, table, definitions));
 
@@ -304,7 +315,7 @@ static int insert_row(sqlite3_stmt *insert, const struct vtabi_host *host,
     int rc = sql ? BASE_OK : base_err_no_memory(err, NULL);
 
     if (sql && name[0] && sqlite3_strnicmp(name, "sqlite_", strlen("sqlite_")) != 0 &&
-        find_table(schema, table->keyspace, name) == table) {
+        find_table(host, schema, table->keyspace, name) == table) {
         sqlite3_bind_text(insert, 1, name, -1, SQLITE_STATIC);
         sqlite3_bind_text(insert, 2, sql, -1, SQLITE_STATIC);
         if (sqlite3_step(insert) != SQLITE_DONE)
@@ -412,7 +423,7 @@ uint64_t vtabi_mirror_hash(const struct vtabi_host *host)
         keyspace && !keyspace->table_count && node_is_cql_only(host->default_site->node);
     for (size_t t = 0; keyspace && t < keyspace->table_count; t++) {
         const struct model_table *table = keyspace->tables[t];
-        const struct base_slice name = vtabi_get_sql_name(table);
+        const struct base_slice name = get_visible_name(host, table);
         if (!name.len)
             continue;
 

@@ -27,6 +27,7 @@
 #include "vtab/schema/lifetime.h"
 #include "vtab/schema/ownership.h"
 #include "vtab/schema/reconcile.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/peek.h"
 
 #define KEYSPACE BASE_SLICE_LIT(NODE_DEFAULT_KEYSPACE)
@@ -153,7 +154,8 @@ static int read_records(const struct vtabi_site *site, const char *schema, const
 {
     struct model_schema *store = node_schema(site->node);
     sqlite3 *reader = vtabi_peek_begin(site->host->db, schema);
-    const int rc = vtabi_read_ownership(reader, schema, store, owning_db, arena, out, err);
+    const int rc =
+        vtabi_read_ownership(reader, schema, store, owning_db, site->steps, arena, out, err);
     vtabi_peek_end(site->host->db, reader);
     model_schema_release(store);
     return rc;
@@ -452,6 +454,8 @@ int vtabi_owned_create(struct vtabi_table *table, const struct sql_definition *d
 
     BASE_TRY(node_prepare_write(site->session, err));
     BASE_TRY(reserve_name(table, site, table->name, definition, &state, err));
+    if (state == NAME_PENDING) /* its name does not show that the table belongs to the definition */
+        BASE_TRY(vtabi_steps_add_record(site, table, table->id, table->name, false, err));
     if (state == NAME_ADOPTED)
         return BASE_OK;
 
@@ -611,12 +615,17 @@ static int record_change(struct vtabi_table *table, struct vtabi_site *site, con
         BASE_TRY(vtabi_registry_forget(table->host->db, table->schema, table->name, err));
     if (site)
         BASE_TRY(vtabi_txn_enlist(site, err)); /* `table` itself will get no xSync */
-    if (!name)
-        return vtabi_registry_put(table->host->db, table->schema, id, table->name, true,
-                                  table->node_spec, err);
-    table->id = id;
-    return site ? reserve_name(table, site, name, NULL, &state, err)
-                : record_name(table, name, err);
+
+    if (name) {
+        table->id = id;
+        BASE_TRY(site ? reserve_name(table, site, name, NULL, &state, err)
+                      : record_name(table, name, err));
+    } else {
+        BASE_TRY(vtabi_registry_put(table->host->db, table->schema, id, table->name, true,
+                                    table->node_spec, err));
+    }
+    return site ? vtabi_steps_add_record(site, table, id, name ? name : table->name, !name, err)
+                : BASE_OK;
 }
 
 int vtabi_owned_change(struct vtabi_table *table, struct vtabi_site *site, const char *name,
@@ -677,6 +686,24 @@ static int check_pushed_drops(struct vtabi_site *site, const struct vtabi_record
     return rc;
 }
 
+/* Writes the records that the transaction has made and then removed, since a crash may follow. */
+static int restore_records(const struct vtabi_site *site, struct vtabi_owned_changes *changes,
+                           struct base_err *err)
+{
+    sqlite3 *db = site->host->db;
+    struct vtabi_records stored;
+    BASE_TRY(vtabi_registry_read(db, changes->schema, &changes->arena, &stored, err));
+
+    for (const struct vtabi_step *s = site->steps; s; s = s->earlier) {
+        const struct vtabi_record *record = vtabi_records_find_id(&changes->records, s->id);
+        if (s->kind == VTABI_STEP_RECORD && record && !vtabi_records_find_id(&stored, s->id))
+            BASE_TRY(vtabi_registry_put(db, changes->schema, s->id,
+                                        record->name ? record->name : s->name, !record->name,
+                                        s->node_spec, err));
+    }
+    return BASE_OK;
+}
+
 int vtabi_owned_prepare_commit(struct vtabi_site *site, struct base_err *err)
 {
     sqlite3 *db = site->host->db;
@@ -687,6 +714,8 @@ int vtabi_owned_prepare_commit(struct vtabi_site *site, struct base_err *err)
             continue;
         c->is_in_doubt |= c->is_prepared; /* COMMIT is being retried */
         rc = read_records(site, c->schema, c->owning_db, &c->arena, &c->records, err);
+        if (rc == BASE_OK && site->steps)
+            rc = restore_records(site, c, err);
         if (rc == BASE_OK)
             rc = check_pushed_drops(site, &c->records, err);
         if (rc == BASE_OK) /* the transaction may have copied a table that it drops */

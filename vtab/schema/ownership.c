@@ -4,6 +4,7 @@
 #include "model/sql/text/token.h"
 #include "node/client.h"
 #include "node/query/owned_tables.h"
+#include "vtab/schema/steps.h"
 #include "vtab/sqlite/value.h"
 
 SQLITE_EXTENSION_INIT3
@@ -197,9 +198,32 @@ static int add_lost_record(const char *name, const struct model_schema *store,
     return BASE_OK;
 }
 
+/* Appends the missing records of the DROPs in `steps`, or of the others. A table's last counts. */
+static int add_remembered(const struct vtabi_step *steps, const char *schema, bool is_dropped,
+                          struct base_arena *arena, struct vtabi_records *records,
+                          struct base_err *err)
+{
+    for (const struct vtabi_step *s = steps, *later; s; s = s->earlier) {
+        if (s->kind != VTABI_STEP_RECORD || s->is_dropped != is_dropped ||
+            sqlite3_stricmp(s->schema, schema) != 0 || vtabi_records_find_id(records, s->id))
+            continue;
+        for (later = s->later; later; later = later->later)
+            if (later->kind == VTABI_STEP_RECORD && base_uuid_equal(later->id, s->id))
+                break;
+        if (later || (!is_dropped && vtabi_records_find_name(records, s->name)))
+            continue;
+
+        const char *name = is_dropped ? NULL : base_arena_strdup(arena, base_slice_str(s->name));
+        if (!is_dropped && !name)
+            return base_err_no_memory(err, NULL);
+        records->items[records->count++] = (struct vtabi_record){.id = s->id, .name = name};
+    }
+    return BASE_OK;
+}
+
 int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_schema *store,
-                         const char *owning_db, struct base_arena *arena, struct vtabi_records *out,
-                         struct base_err *err)
+                         const char *owning_db, const struct vtabi_step *steps,
+                         struct base_arena *arena, struct vtabi_records *out, struct base_err *err)
 {
     size_t unrecorded_count = 0;
     BASE_TRY(vtabi_registry_read(db, schema, arena, out, err));
@@ -207,6 +231,9 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
         unrecorded_count += vtabi_lacks_record(store->tables_by_id[i], out, owning_db);
     if (!unrecorded_count)
         return BASE_OK;
+
+    for (const struct vtabi_step *step = steps; step; step = step->earlier)
+        unrecorded_count++;
     struct vtabi_record *items =
         base_arena_alloc(arena, (out->count + unrecorded_count) * sizeof *items);
     if (!items)
@@ -214,6 +241,7 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
     for (size_t i = 0; i < out->count; i++)
         items[i] = out->items[i];
     out->items = items;
+    BASE_TRY(add_remembered(steps, schema, false, arena, out, err));
 
     sqlite3_stmt *definitions;
     int rc = list_definitions(db, schema, &definitions, err);
@@ -222,5 +250,8 @@ int vtabi_read_ownership(sqlite3 *db, const char *schema, const struct model_sch
         if (name && !vtabi_records_find_name(out, name))
             rc = add_lost_record(name, store, owning_db, arena, out, err);
     }
-    return vtabi_finalize(db, definitions, rc, err);
+    BASE_TRY(vtabi_finalize(db, definitions, rc, err));
+
+    /* A DROP that SQLite has undone without notice must not take the table of a definition. */
+    return add_remembered(steps, schema, true, arena, out, err);
 }

@@ -5,6 +5,8 @@
 #include "model/schema/schema.h"
 #include "vtab/schema/registry.h"
 
+struct vtabi_step;
+
 /* Returns the path of `file` relative to `directory`, allocated in `arena`, or NULL if memory is
  * exhausted. Both arguments must be absolute and canonical. */
 const char *vtabi_make_relative_path(const char *directory, const char *file,
@@ -41,11 +43,12 @@ BASE_MUST int vtabi_check_tables_present(sqlite3 *db, const char *schema,
                                          struct base_err *err);
 
 /* Works like vtabi_registry_read(), and adds the records that the registry has lost, because SQLite
- * cannot prevent a user from dropping it. A definition without a record gets the table of `store`
- * that belongs to `owning_db`, has no record either, and is named after the definition. */
+ * cannot prevent a user from dropping it. Those of the open transaction are in `steps`. Another
+ * definition without a record gets the table of `store` that belongs to `owning_db`, has no record
+ * either, and is named after the definition. */
 BASE_MUST int vtabi_read_ownership(sqlite3 *db, const char *schema,
                                    const struct model_schema *store, const char *owning_db,
-                                   struct base_arena *arena, struct vtabi_records *out,
-                                   struct base_err *err);
+                                   const struct vtabi_step *steps, struct base_arena *arena,
+                                   struct vtabi_records *out, struct base_err *err);
 
 #endif

@@ -172,6 +172,7 @@ class ExecutionContext(SQLiteExecutionContext):
             return
         change, connection = self.compiled.statement, self.root_connection
         translations = self.execution_options.get("schema_translate_map") or {}
+        is_in_shared_transaction = connection.connection.in_transaction and bool(connection.engine.url.host)
 
         def is_stored(name: str, schema: Any) -> bool:
             return bool(self.dialect.describe(connection, "columns", name, translations.get(schema, schema)))
@@ -186,7 +187,7 @@ class ExecutionContext(SQLiteExecutionContext):
         if isinstance(change, CreateTable) and change.element.indexes and is_partitioned(change.element):
             if connection.exec_driver_sql("SELECT ringlet_plain_cql()").scalar():
                 _refuse(change.element, "a new index over plain CQL", "create it with CQL")
-            if connection.connection.in_transaction:
+            if is_in_shared_transaction:
                 _refuse(change.element, "a new index in a transaction", _COMMIT_FIRST)
 
         # SQLite cannot index or alter a virtual table. Alembic's forms of ALTER TABLE have a table_name.
@@ -195,8 +196,8 @@ class ExecutionContext(SQLiteExecutionContext):
         else:
             needs_function = hasattr(change, "table_name") and is_stored(change.table_name, change.schema)
 
-        if needs_function and connection.connection.in_transaction:
-            raise exc.CompileError(f"a partitioned table cannot be altered or indexed in a transaction; {_COMMIT_FIRST}")
+        if needs_function and is_in_shared_transaction:
+            raise exc.CompileError(f"a table in a cluster cannot be altered or indexed in a transaction; {_COMMIT_FIRST}")
         if needs_function:
             compiled = PartitionedCompiler(self.dialect, change, translations or None, bool(translations))
             self.statement = f"SELECT 1 WHERE ringlet_alter({_quote(compiled)})"  # it leaves no row to fetch
