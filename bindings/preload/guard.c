@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdint.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
@@ -22,9 +23,11 @@ enum { HEADER_SIZE = 100 };
 /* Sets `next` to the function that this one hides. musl has no names that end in 64. */
 #define FIND_NEXT(name, plain)                                                                     \
     static __typeof__(name) *_Atomic found;                                                        \
-    if (!found && !(found = dlsym(RTLD_NEXT, #name)))                                              \
-        found = dlsym(RTLD_NEXT, #plain);                                                          \
-    __typeof__(name) *const next = found
+    __typeof__(name) *next = atomic_load(&found);                                                  \
+    if (!next && !(next = dlsym(RTLD_NEXT, #name)))                                                \
+        next = dlsym(RTLD_NEXT, #plain);                                                           \
+    if (!atomic_load(&found))                                                                      \
+    atomic_store(&found, next)
 
 /* Opens the file of `fd` again, without passing through this library. */
 static int reopen(int fd, int flags)

@@ -51,20 +51,16 @@ struct vtabi_host *vtabi_host_new(sqlite3 *db)
                                 .consistency = BASE_CL_LOCAL_QUORUM,
                                 .serial_consistency = BASE_CL_SERIAL};
     node_random(&host->random_id, sizeof host->random_id);
-    const uint64_t key = vtabi_identify_memory(db, host->random_id);
+    if (!vtabi_memory_join(host, vtabi_identify_memory(db, host->random_id))) {
+        sqlite3_free(host);
+        return NULL;
+    }
 
     vtabi_globals_lock(sqlite3_api);
-    const bool has_joined = vtabi_memory_join(host, key, hosts);
-    if (has_joined) {
-        host->next = hosts;
-        hosts = host;
-    }
+    host->next = hosts;
+    hosts = host;
     vtabi_globals_unlock(sqlite3_api);
-
-    if (has_joined)
-        return host;
-    sqlite3_free(host);
-    return NULL;
+    return host;
 }
 
 struct vtabi_host *vtabi_host_find(const sqlite3 *db)

@@ -3,16 +3,25 @@
 
 #include "vtab/pages/dispatch.h"
 
-bool vtabi_memory_join(struct vtabi_host *host, uint64_t key, const struct vtabi_host *others)
-{
-    while (others && others->memory->key != key)
-        others = others->next;
+static LIST_HEAD(, vtabi_memory) memories; /* protected by vtabi_globals_lock() */
 
-    if (others)
-        host->memory = others->memory;
-    else if ((host->memory = sqlite3_malloc64(sizeof *host->memory)))
-        *host->memory = (struct vtabi_memory){.key = key, .random_id = host->random_id};
-    return host->memory && ++host->memory->refs;
+bool vtabi_memory_join(struct vtabi_host *host, uint64_t key)
+{
+    vtabi_globals_lock(sqlite3_api);
+    struct vtabi_memory *memory = LIST_FIRST(&memories);
+    while (memory && memory->key != key)
+        memory = LIST_NEXT(memory, link);
+
+    if (!memory && (memory = sqlite3_malloc64(sizeof *memory))) {
+        *memory = (struct vtabi_memory){.key = key, .random_id = host->random_id};
+        LIST_INSERT_HEAD(&memories, memory, link);
+    }
+    if (memory)
+        memory->refs++;
+    vtabi_globals_unlock(sqlite3_api);
+
+    host->memory = memory;
+    return memory != NULL;
 }
 
 void vtabi_memory_leave(struct vtabi_host *host)
@@ -20,6 +29,8 @@ void vtabi_memory_leave(struct vtabi_host *host)
     struct vtabi_memory *memory = host->memory;
     vtabi_globals_lock(sqlite3_api);
     const bool is_last = --memory->refs == 0;
+    if (is_last)
+        LIST_REMOVE(memory, link);
     vtabi_globals_unlock(sqlite3_api);
     if (!is_last)
         return;

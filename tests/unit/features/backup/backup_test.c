@@ -425,8 +425,8 @@ static void follow(const char *source, int time_s, int point_count)
         struct backup_node *node = point->nodes;
         OK(backup_write_log(real, node->host_id, node->log_position, BASE_SLICE_LIT("log"), &meter,
                             &logs[i], &err));
-        files[i] =
-            (struct backup_file){logs[i].path, NULL, logs[i].size_bytes, logs[i].checksum, false};
+        files[i] = (struct backup_file){logs[i].path, NULL, logs[i].size_bytes,
+                                        .checksum = logs[i].checksum};
         node->files = files;
         node->file_count = (size_t)i + 1;
         if (i > 0)
