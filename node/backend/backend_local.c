@@ -819,11 +819,14 @@ int nodei_change_local_schema(struct node *node, const struct model_change *requ
     struct model_schema *before = model_schema_acquire(node->schema);
     const struct model_change completed = complete_change(node->schema, *requested),
                               *change = &completed;
-    int rc =
-        atomic_load(&node->remote_owner)
-            ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
-            : model_change_check_guardrails(node->schema, change,
-                                            nodei_settings_forbidden_changes(&node->settings), err);
+    int rc = atomic_load(&node->remote_owner)
+                 ? base_err_set(err, BASE_E_STALE, "ownership of the store has changed")
+                 : BASE_OK;
+
+    /* A prepared change is committed, even if this owner has other settings than its writer. */
+    if (rc == BASE_OK && !is_prepared)
+        rc = model_change_check_guardrails(node->schema, change,
+                                           nodei_settings_forbidden_changes(&node->settings), err);
     if (rc == BASE_OK && !is_prepared && nodei_prepared_pins_schema(node))
         rc = base_err_set(err, BASE_E_STALE, "a transaction is changing the schema");
 

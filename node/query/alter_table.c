@@ -10,6 +10,7 @@
 #include "model/schema/change.h"
 #include "model/schema/guardrails.h"
 #include "model/schema/hidden.h"
+#include "model/schema/outbox.h"
 #include "model/schema/sql_definition.h"
 #include "model/schema/table_changes.h"
 #include "model/type/type.h"
@@ -343,7 +344,7 @@ int node_draft_alteration(struct node *node, const struct node_deferred_alterati
     struct node_alteration a = {0};
     if (!nodei_decode_alteration(&in, *schema, &a) || !is_unchanged(old, a.table) ||
         a.table->next_column_id != old->next_column_id ||
-        a.table->next_index_id != old->next_index_id)
+        a.table->next_index_id != old->next_index_id || model_table_get_outbox(*schema, a.table))
         return report_conflict(old, err);
 
     BASE_AUTO_ARENA(arena);

@@ -85,7 +85,7 @@ class Alterations:
                 savepoints += text.startswith("SAVEPOINT") - text.startswith("RELEASE")
                 yield Step(ACTION, text, None, connection)
             else:
-                may_alter = not self.harness.in_transaction(connection)
+                may_alter = not (self.harness.backend.is_remote and self.harness.in_transaction(connection))
                 draw = self.alter if chance < 0.6 and may_alter else self.write if chance < 0.85 else self.query
                 yield Step(*draw(self.find_columns(connection)), None, connection)
             if chance < 0.45:
