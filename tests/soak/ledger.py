@@ -33,7 +33,10 @@ UNBALANCED = """SELECT * FROM ledger_accounts WHERE balance != opening +
 def open_export(cluster):
     """Yields a connection to a copy of the database. A new process makes the copy, so no cache can hide a lost page."""
     with tempfile.TemporaryDirectory(dir=cluster.directory) as directory:
-        cluster.nodes[0].tool("db", "export", cluster.url() + "/soak", directory + "/copy.db")
+        # The export of a named commit omits the partitioned tables.
+        node, url = cluster.nodes[0], cluster.url() + "/soak"
+        latest = node.tool("db", "status", url)["latest"]["commit"]
+        node.tool("db", "export", url, directory + "/copy.db", "--commit", str(latest))
         with contextlib.closing(sqlite3.connect(directory + "/copy.db")) as db:
             problems = rows(db, "PRAGMA integrity_check")
             require(problems == [("ok",)], f"the database is corrupt: {problems}")
