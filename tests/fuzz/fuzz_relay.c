@@ -193,7 +193,8 @@ static bool run_request(struct base_arena *arena, struct base_slice request)
     const struct cql_prepared *prepared;
     return node_relay_prepare(arena, &context, request, &prepared, NULL) == BASE_OK &&
            request.data[0] != NODE_RELAY_GET_SCHEMA && request.data[0] != NODE_RELAY_AVAILABLE &&
-           request.data[0] != NODE_RELAY_LEADER && execute(arena, prepared);
+           request.data[0] != NODE_RELAY_LEADER && request.data[0] != NODE_RELAY_CHECK_DROP &&
+           execute(arena, prepared);
 }
 
 static void change_schema(struct base_arena *arena, const char *text, uint8_t id)
