@@ -232,7 +232,10 @@ class Workload:
             elif chance < 0.45 and migrates:
                 yield from self.migrations.migrate(connection)
             elif chance > 0.99 and self.changes_indexes and not migrates:
-                yield from self.schema.change_indexes(1 - connection)
+                # A statement that reads a table leaves the file's list of indexes as it is. Rewriting that list would
+                # outdate the transaction's snapshot, as SQLite's own CREATE INDEX does.
+                for step in self.schema.change_indexes(1 - connection):
+                    yield Step(step.kind, ringlet_only(step.ringlet + ", count(*) FROM sqlite_schema"), None, step.connection)
             elif chance > 0.92:
                 yield from self.run_statement(1 - connection, [], False)
             else:
