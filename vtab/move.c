@@ -58,13 +58,8 @@ static int plan_table(struct vtab_move_plan *plan, struct model_table *table)
     note(&plan->losses, table->options.cdc, table->name, "its change feed starts again");
     note(&plan->losses, is_over_cql && table->options.transactional, table->name,
          "it is transactional, so cassandra:// replaces its write times");
-    note(&plan->losses, is_cassandra && model_table_get_sql_definition(table).len, table->name,
-         "Apache Cassandra keeps only its CQL name and types. Unless each connection repeats its "
-         "CREATE VIRTUAL TABLE with IF NOT EXISTS, it loses NOT NULL, DEFAULT, ON CONFLICT ABORT, "
-         "allow_filtering and the order of its columns, and DATETIME(6) becomes an integer");
     note(&plan->losses,
-         is_cassandra && !model_table_get_sql_definition(table).len && has_own_order(table),
-         table->name,
+         is_cassandra && !model_table_has_column_order(table) && has_own_order(table), table->name,
          "over plain CQL, SELECT * returns the key first, and the other columns by name");
     return node_remove_owning_db(&plan->schema->arena, table);
 }

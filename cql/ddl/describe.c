@@ -376,9 +376,11 @@ static void put_id(struct base_buf *out, bool *has_option, const struct model_ta
 }
 
 /* Writes the table options. A view omits default_time_to_live because its rows expire with those of
- * the base table. `is_portable` omits the newer options while they have their defaults. */
-static void put_table_options(struct base_buf *out, bool *has_option,
-                              const struct model_table_options *o, bool is_view, bool is_portable)
+ * the base table. `is_portable` omits the newer options while they have their defaults. Those that
+ * are as in `old` are omitted too, unless that is NULL. */
+static void put_options_since(struct base_buf *out, bool *has_option,
+                              const struct model_table_options *o,
+                              const struct model_table_options *old, bool is_view, bool is_portable)
 {
     struct model_table_options defaults;
     model_table_options_default(&defaults);
@@ -388,7 +390,8 @@ static void put_table_options(struct base_buf *out, bool *has_option,
         if (is_view && row->offset == offsetof(struct model_table_options, default_time_to_live_s))
             continue;
         union model_table_option_ref at = model_table_option_get_ref(o, row);
-        if (row->on && !*at.flag) /* Cassandra 5 lacks this option, so it is omitted when off. */
+        /* Cassandra 5 lacks an option that has `on`, so it is omitted when off. */
+        if (old ? model_table_option_equal(row, o, old) : row->on && !*at.flag)
             continue;
         if (is_portable && row->in_schema == MODEL_OPTION_UNLESS_DEFAULT &&
             model_table_option_equal(row, o, &defaults))
@@ -404,7 +407,7 @@ static void put_table_options(struct base_buf *out, bool *has_option,
             break;
         case MODEL_OPTION_BOOL:
             if (row->on)
-                put_string(out, base_slice_str(row->on));
+                put_string(out, base_slice_str(*at.flag ? row->on : "off"));
             else
                 base_buf_add_str(out, *at.flag ? "true" : "false");
             break;
@@ -416,6 +419,27 @@ static void put_table_options(struct base_buf *out, bool *has_option,
             break;
         }
     }
+}
+
+static void put_table_options(struct base_buf *out, bool *has_option,
+                              const struct model_table_options *o, bool is_view, bool is_portable)
+{
+    put_options_since(out, has_option, o, NULL, is_view, is_portable);
+}
+
+int cql_describe_changed_options(const struct model_table_options *old,
+                                 const struct model_table_options *now, struct base_buf *out)
+{
+    size_t start = out->len;
+    put_options_since(out, &(bool){false}, now, old, false, false);
+    return base_buf_end_or_undo(out, start);
+}
+
+int cql_describe_column(const struct model_column *column, struct base_buf *out)
+{
+    size_t start = out->len;
+    put_live_column(out, column);
+    return base_buf_end_or_undo(out, start);
 }
 
 static void put_clustering_order(struct base_buf *out, bool *has_option,

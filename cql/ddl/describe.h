@@ -9,6 +9,7 @@ struct model_keyspace;
 struct model_options;
 struct model_schema;
 struct model_table;
+struct model_table_options;
 
 /* Appends the same CREATE TABLE statement as cql_describe_table(), but with the columns in the
  * order in which they were declared and added, which is the order that SQL sees. It omits the
@@ -22,6 +23,12 @@ BASE_MUST int cql_describe_portable_view(const struct model_table *view,
  * some. May fail with NOMEM or LIMIT. */
 BASE_MUST int cql_describe_check(const struct model_table *table, const struct model_column *column,
                                  struct base_buf *out);
+/* These append what follows ADD, and the WITH clause that turns `old` into `now`, in an ALTER
+ * TABLE. They may fail with NOMEM or LIMIT. */
+BASE_MUST int cql_describe_column(const struct model_column *column, struct base_buf *out);
+BASE_MUST int cql_describe_changed_options(const struct model_table_options *old,
+                                           const struct model_table_options *now,
+                                           struct base_buf *out);
 /* Appends the options as a map literal. May fail with NOMEM or LIMIT. */
 BASE_MUST int cql_describe_map(const struct model_options *options, struct base_buf *out);
 

@@ -3,6 +3,8 @@ noinst_LTLIBRARIES += libdriver.la
 libdriver_la_SOURCES = \
 	features/driver/assignments.c \
 	features/driver/backend.c \
+	features/driver/ddl.c \
+	features/driver/definitions.c \
 	features/driver/driver.h \
 	features/driver/driver_private.h \
 	features/driver/change_logs.c \

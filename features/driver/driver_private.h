@@ -414,6 +414,34 @@ BASE_MUST int driveri_refresh_schema(struct node *node, const struct node_sessio
 BASE_MUST int driveri_refresh_after_ddl(struct node *node, const struct node_session *session,
                                         struct base_err *err);
 
+/* SQL's definitions in comments (definitions.c). */
+struct driveri_dropped_column { /* a row of system_schema.dropped_columns */
+    const struct driveri_dropped_column *next;
+    struct base_slice keyspace, table, name;
+    int64_t dropped_ms;
+};
+bool driveri_has_definition(const struct model_table *table);
+/* Sets *out to a table of a snapshot as Apache Cassandra stores it at `now_us`. It borrows from
+ * `table` and `arena`. Returns NOMEM or LIMIT. */
+BASE_MUST int driveri_pack_definition(struct base_arena *arena, const struct model_table *table,
+                                      int64_t now_us, struct model_table *out);
+/* Does the reverse for the *table of a CREATE, whose constraints it appends to `script` as
+ * statements. Returns NOMEM or LIMIT. */
+BASE_MUST int driveri_unpack_definition(struct base_arena *arena,
+                                        const struct driveri_dropped_column *dropped,
+                                        const struct model_table **table, struct base_buf *script);
+
+/* Implements node_backend.change. (ddl.c) */
+BASE_MUST int driveri_change_schema(struct node *node, const struct model_change *change,
+                                    struct base_err *err);
+/* Appends a statement that has the same effect and keeps the table's definition, unless the server
+ * can have the statement as it is. Sets *is_needless if it has no effect, since the server could
+ * refuse its CHECK even then. */
+struct cql_statement;
+BASE_MUST int driveri_rewrite_ddl(struct node_session *session,
+                                  const struct cql_statement *statement, struct base_buf *text,
+                                  bool *is_needless, struct base_err *err);
+
 /* The result columns of a SELECT (select.c), in order: `key_count` partition key columns, the
  * clustering columns, and the other columns by id. */
 struct driveri_selected {
@@ -443,6 +471,8 @@ struct driveri_select_position {
     bool is_search;          /* ANN OF will follow, so the SELECT must end with its WHERE clause */
     bool selects_one_row;    /* each entry of `keys` is a row, which gets a SELECT of its own */
 };
+/* Returns true if Cassandra's storage-attached index finds every value in a range of this type. */
+bool driveri_has_indexed_ranges(const struct model_type *type);
 /* Returns true if storage-attached indexes answer all filters of `cmd`, as ANN OF requires. */
 bool driveri_has_only_attached_filters(const struct model_table *table,
                                        const struct model_read *cmd);

@@ -3,6 +3,7 @@
 
 #include "base/consistency.h"
 #include "base/scoped.h"
+#include "cql/ddl/describe.h"
 #include "cql/modify/rows.h"
 #include "features/driver/driver_private.h"
 #include "model/row/mutation.h"
@@ -208,6 +209,16 @@ int driver_pipeline_sync(struct driver_pipeline *p, struct base_err *err)
         (rc = open_connection(p, err)) == BASE_OK)
         rc = read_state(p, &arena, err);
     return rc;
+}
+
+int driver_pipeline_describe_table(const struct driver_pipeline *p, const struct model_table *table,
+                                   struct base_buf *out)
+{
+    BASE_AUTO_ARENA(arena);
+    struct model_table packed = *table;
+    if (!p->connection.can_sync)
+        BASE_TRY(driveri_pack_definition(&arena, table, driver_pipeline_get_time_us(p), &packed));
+    return cql_describe_table_as_declared(&packed, out);
 }
 
 /* Writes. */

@@ -62,6 +62,12 @@ int64_t driver_pipeline_get_time_us(const struct driver_pipeline *pipeline);
 BASE_MUST int driver_pipeline_query(struct driver_pipeline *pipeline, struct base_arena *arena,
                                     const struct cql_query *query, struct driver_reply *reply,
                                     struct base_err *err);
+/* Appends the CREATE TABLE of a table of a snapshot, in the form in which the open connection's
+ * server keeps its definition. Returns NOMEM or LIMIT. */
+struct model_table;
+BASE_MUST int driver_pipeline_describe_table(const struct driver_pipeline *pipeline,
+                                             const struct model_table *table, struct base_buf *out);
+
 /* Writes encoded mutations of the tables in `schema` as CQL, with their timestamps and the TTLs
  * that remain by the server's clock. They must have no counters and no elements of lists. After an
  * error, any of them may have been applied.

@@ -123,12 +123,17 @@ static int run_statement(struct node_session *session, struct base_slice text,
 int driveri_query(struct node_session *session, struct base_slice text, struct cql_exec *exec)
 {
     struct node *node = node_session_node(session);
-    struct driver_reply reply = {0};
+    struct driver_reply reply = {.result.kind = CQL_RESULT_VOID};
     const bool is_write = exec->prepared->kind != CQL_SELECT;
     const bool has_conditions = is_write && is_conditional(exec->prepared->statement);
     if (is_write)
         driveri_await_clock(node->foreign, has_conditions);
-    int rc = run_statement(session, text, exec, &reply);
+    BASE_AUTO_BUF(rewritten, NODE_CHANGE_SIZE_MAX);
+    bool is_needless = false;
+    int rc = driveri_rewrite_ddl(session, exec->prepared->statement, &rewritten, &is_needless,
+                                 &exec->err);
+    if (rc == BASE_OK && !is_needless)
+        rc = run_statement(session, rewritten.len ? base_buf_view(&rewritten) : text, exec, &reply);
     if (is_write)
         driveri_note_write(node->foreign, has_conditions);
     driveri_note_response(node->foreign);

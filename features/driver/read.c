@@ -16,6 +16,7 @@
 #include "node/session/sync.h"
 
 #define PAGE_ROWS 5000
+#define INDEX_WAIT_NS UINT64_C(10000000000)
 
 /* The state of one read. */
 struct foreign_pages {
@@ -156,6 +157,24 @@ static int check_selection(struct foreign_pages *p, bool has_more, struct base_e
     return is_same ? BASE_OK : fail_altered(err);
 }
 
+static bool is_interrupted(void *session)
+{
+    return node_interrupted(session);
+}
+
+/* Returns true, after a wait, if a read may have failed because its index is still being built. */
+static bool await_index(const struct foreign_pages *p, int rc, const struct driver_reply *reply,
+                        struct node_backoff *retries)
+{
+    const struct cql_error *error = &reply->error;
+    return rc == BASE_E_TIMEOUT && p->cmd.filter_count && reply->is_error &&
+           error->code == CQL_ERROR_READ_FAILURE &&
+           !(error->failure_map_count &&
+             error->failure_map->reason == CQL_FAILED_TOO_MANY_TOMBSTONES) &&
+           node_back_off(retries, INDEX_WAIT_NS, is_interrupted,
+                         (void *)(uintptr_t)p->options.session);
+}
+
 /* Receives the requested page and may prefetch the next one. *reply is valid until the next
  * call. */
 static int receive_page(struct foreign_pages *p, struct driver_reply *reply, struct base_err *err)
@@ -183,7 +202,8 @@ static int receive_page(struct foreign_pages *p, struct driver_reply *reply, str
             tries = 0;
             continue;
         }
-        if (driveri_shrink_failed_page(rc, reply, &p->options.page_size)) {
+        if (await_index(p, rc, reply, &retries) ||
+            driveri_shrink_failed_page(rc, reply, &p->options.page_size)) {
             rc = BASE_E_CLOSED;
             tries = 0;
         }

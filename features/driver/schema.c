@@ -139,9 +139,15 @@ static void take_annotations(struct base_arena *arena, struct base_slice *script
         *script = base_slice(script->data + len, script->len - len);
 }
 
-/* Applies one CREATE statement to *schema, replacing it with the new snapshot. Consumes the
- * object's annotations from *rest, which holds the statements after `text`. */
-static int apply_create_statement(const struct model_schema *before, struct model_schema **schema,
+/* What a snapshot is built from, besides its statements. Both may be NULL. */
+struct history {
+    const struct model_schema *before;
+    const struct driveri_dropped_column *dropped;
+};
+
+/* Applies one statement to *schema, replacing it with the new snapshot. Consumes the object's
+ * annotations from *rest, which holds the statements after `text`. */
+static int apply_create_statement(struct history history, struct model_schema **schema,
                                   struct base_arena *arena, struct base_slice keyspace,
                                   struct base_uuid id, struct base_slice text,
                                   struct base_slice *rest, struct base_err *err)
@@ -156,11 +162,25 @@ static int apply_create_statement(const struct model_schema *before, struct mode
     if (ddl.nothing)
         return BASE_OK;
     take_annotations(arena, rest, &ddl.change);
-    if (reuse_previous_ids(before, arena, &ddl.change) != BASE_OK)
+
+    struct base_buf checks;
+    base_buf_init_in_arena(&checks, arena, NODE_CHANGE_SIZE_MAX);
+    if ((ddl.change.kind == MODEL_CHANGE_TABLE_CREATE &&
+         driveri_unpack_definition(arena, history.dropped, &ddl.change.table_new, &checks)) ||
+        reuse_previous_ids(history.before, arena, &ddl.change) != BASE_OK)
         return base_err_no_memory(err, "load the schema");
     BASE_TRY(model_schema_apply(*schema, &ddl.change, &after, err));
     model_schema_release(*schema);
     *schema = after;
+
+    /* A constraint that no longer fits its column is omitted, as one of a dropped column is. */
+    for (struct base_slice left = base_buf_view(&checks); left.len;) {
+        const struct base_slice one = base_slice(left.data, cql_split(left));
+        left = base_slice(left.data + one.len, left.len - one.len);
+        if (apply_create_statement(history, schema, arena, keyspace, id, one,
+                                   &(struct base_slice){0}, &(struct base_err){0}) == BASE_E_NOMEM)
+            return base_err_no_memory(err, "load the schema");
+    }
     return BASE_OK;
 }
 
@@ -169,14 +189,14 @@ int driver_schema_add_object(struct model_schema **schema, struct base_slice key
 {
     BASE_AUTO_ARENA(arena);
     struct base_slice rest = {0};
-    return apply_create_statement(NULL, schema, &arena, keyspace, id,
+    return apply_create_statement((struct history){0}, schema, &arena, keyspace, id,
                                   base_slice(text.data, cql_split(text)), &rest, err);
 }
 
 /* Applies one row of DESCRIBE, which may hold several statements: a table and then its indexes.
  * Statements that fail are logged and skipped; only NOMEM is returned. */
-static int apply_describe_row(struct node *node, struct model_schema **schema,
-                              const struct cql_value *cells)
+static int apply_describe_row(struct node *node, struct history history,
+                              struct model_schema **schema, const struct cql_value *cells)
 {
     struct base_slice rest = cql_unwrap_compact_table(cells[3].bytes);
     int rc = BASE_OK;
@@ -187,7 +207,7 @@ static int apply_describe_row(struct node *node, struct model_schema **schema,
         struct base_arena arena;
         struct base_err err = {0};
         base_arena_init(&arena);
-        rc = apply_create_statement(node->schema, schema, &arena, cells[0].bytes,
+        rc = apply_create_statement(history, schema, &arena, cells[0].bytes,
                                     derive_table_id(cells[0].bytes, cells[2].bytes), text, &rest,
                                     &err);
 
@@ -268,7 +288,8 @@ static struct cql_query make_query(const char *text)
 /* Builds a new snapshot from all pages of DESCRIBE SCHEMA, which are allocated in `arena`. The
  * caller releases *out, even after a failure. */
 static int read_schema(struct node *node, const struct node_session *session,
-                       struct base_arena *arena, struct model_schema **out, struct base_err *err)
+                       const struct driveri_dropped_column *dropped, struct base_arena *arena,
+                       struct model_schema **out, struct base_err *err)
 {
     struct cql_query query = make_query("DESCRIBE SCHEMA");
     struct driver_reply reply;
@@ -294,7 +315,7 @@ static int read_schema(struct node *node, const struct node_session *session,
         struct cql_value cells[4];
         while (reply.result.column_count == BASE_COUNT(cells) &&
                cql_next_row(&rows, cells, BASE_COUNT(cells)))
-            BASE_TRY(apply_describe_row(node, out, cells));
+            BASE_TRY(apply_describe_row(node, (struct history){node->schema, dropped}, out, cells));
         query.options.paging_state = reply.result.paging_state;
     } while (reply.result.has_more);
     return BASE_OK;
@@ -365,40 +386,76 @@ static void add_to_history(const struct model_table *table, struct base_slice ev
     }
 }
 
+/* Sets *rows to all rows of a query of `width` columns, which are allocated in `arena`. */
+static int read_rows(struct driveri_client *f, const struct node_session *session,
+                     struct base_arena *arena, const char *text, size_t width,
+                     struct base_reader *rows, struct base_err *err)
+{
+    struct cql_query query = make_query(text);
+    struct driver_reply reply;
+    query.options.has_page_size = false;
+    BASE_TRY(driveri_run_on_schema_host(f, &query, session, arena, &reply, err));
+
+    *rows = base_reader(reply.result.column_count == width ? reply.result.rows
+                                                           : (struct base_slice){0});
+    return BASE_OK;
+}
+
+static int read_dropped_columns(struct driveri_client *f, const struct node_session *session,
+                                struct base_arena *arena,
+                                const struct driveri_dropped_column **list, struct base_err *err)
+{
+    struct base_reader rows;
+    struct cql_value cells[4];
+    BASE_TRY(read_rows(f, session, arena,
+                       "SELECT keyspace_name, table_name, column_name, dropped_time FROM "
+                       "system_schema.dropped_columns",
+                       BASE_COUNT(cells), &rows, err));
+
+    while (cql_next_row(&rows, cells, BASE_COUNT(cells))) {
+        struct driveri_dropped_column *added = base_arena_alloc(arena, sizeof *added);
+        if (!added)
+            return base_err_no_memory(err, "load the schema");
+        *added = (struct driveri_dropped_column){
+            *list, cells[0].bytes, cells[1].bytes, cells[2].bytes,
+            cells[3].bytes.len == 8 ? (int64_t)base_get_be64(cells[3].bytes.data) : 0};
+        *list = added;
+    }
+    return BASE_OK;
+}
+
 /* DESCRIBE does not show that a table was truncated or created again, or that a column was dropped
  * and added again. This makes each of those events change the table's `truncated_us`, which then
  * has no other meaning, so that node_check_table_intact() notices them. */
 static int read_histories(struct driveri_client *f, const struct node_session *session,
                           struct base_arena *arena, const struct model_schema *schema,
-                          struct base_slice truncations, struct base_err *err)
+                          struct base_slice truncations,
+                          const struct driveri_dropped_column *dropped, struct base_err *err)
 {
-    static const char *const texts[] = {
-        "SELECT keyspace_name, table_name, id FROM system_schema.tables",
-        "SELECT keyspace_name, table_name, dropped_time FROM system_schema.dropped_columns"};
+    const struct model_table *table;
+    struct base_reader rows;
+    struct cql_value cells[3];
+    BASE_TRY(read_rows(f, session, arena,
+                       "SELECT keyspace_name, table_name, id FROM system_schema.tables",
+                       BASE_COUNT(cells), &rows, err));
 
-    for (size_t i = 0; i < BASE_COUNT(texts); i++) {
-        struct cql_query query = make_query(texts[i]);
-        struct driver_reply reply;
-        struct cql_value cells[3];
-        query.options.has_page_size = false;
-        BASE_TRY(driveri_run_on_schema_host(f, &query, session, arena, &reply, err));
-
-        struct base_reader rows = base_reader(reply.result.rows);
-        while (reply.result.column_count == 3 && cql_next_row(&rows, cells, 3)) {
-            const struct model_table *table =
-                model_schema_table(schema, cells[0].bytes, cells[1].bytes);
-            if (!table)
-                continue;
-            add_to_history(table, cells[2].bytes);
-            add_to_history(table, find_truncation(truncations, cells[2].bytes));
-        }
+    while (cql_next_row(&rows, cells, BASE_COUNT(cells))) {
+        if (!(table = model_schema_table(schema, cells[0].bytes, cells[1].bytes)))
+            continue;
+        add_to_history(table, cells[2].bytes);
+        add_to_history(table, find_truncation(truncations, cells[2].bytes));
     }
+
+    for (; dropped; dropped = dropped->next)
+        if ((table = model_schema_table(schema, dropped->keyspace, dropped->table)))
+            add_to_history(table, base_slice(&dropped->dropped_ms, sizeof dropped->dropped_ms));
     return BASE_OK;
 }
 
 /* Reads the schema, and starts over if the server rejects a page of DESCRIBE because the schema
  * changed between pages. *out must be NULL, and the caller releases it in any case. */
 static int read_schema_with_retries(struct node *node, const struct node_session *session,
+                                    const struct driveri_dropped_column *dropped,
                                     struct model_schema **out, struct base_err *err)
 {
     int rc = BASE_E_INVALID;
@@ -406,7 +463,7 @@ static int read_schema_with_retries(struct node *node, const struct node_session
         struct base_arena arena;
         base_arena_init(&arena);
         model_schema_release(*out);
-        rc = read_schema(node, session, &arena, out, err);
+        rc = read_schema(node, session, dropped, &arena, out, err);
         base_arena_fini(&arena);
     }
     return rc;
@@ -440,8 +497,10 @@ static int describe_changed_schema(struct driveri_client *f, const struct node_s
     if (base_uuid_equal(version, f->version))
         return BASE_OK;
 
-    BASE_TRY(read_schema_with_retries(f->node, session, out, err));
-    BASE_TRY(read_histories(f, session, arena, *out, truncations, err));
+    const struct driveri_dropped_column *dropped = NULL;
+    BASE_TRY(read_dropped_columns(f, session, arena, &dropped, err));
+    BASE_TRY(read_schema_with_retries(f->node, session, dropped, out, err));
+    BASE_TRY(read_histories(f, session, arena, *out, truncations, dropped, err));
     (*out)->epoch = atomic_load(&f->node->schema_epoch) + 1; /* private until it is published */
     f->version = version;
     return BASE_OK;

@@ -147,13 +147,20 @@ static const struct model_index *find_value_index(const struct model_table *tabl
     return NULL;
 }
 
-/* Returns true if Cassandra's storage-attached index finds every value in a range of this type. It
- * serves ranges of inet too, but not in the type's order if IPv4 and IPv6 addresses are mixed. */
-static bool has_indexed_ranges(const struct model_type *type)
+/* It serves ranges of inet too, but not in the type's order if IPv4 and IPv6 addresses are
+ * mixed. */
+bool driveri_has_indexed_ranges(const struct model_type *type)
 {
     return model_type_traits[type->kind]->number || type->kind == MODEL_TYPE_TIMESTAMP ||
            type->kind == MODEL_TYPE_DATE || type->kind == MODEL_TYPE_TIME ||
            type->kind == MODEL_TYPE_TIMEUUID;
+}
+
+/* In a table with static columns, a storage-attached index of Cassandra 5.0 misses most rows of the
+ * SSTables that were flushed under another such index before it was built. */
+static bool has_unreliable_index(const struct model_table *table, const struct model_column *column)
+{
+    return table->static_count && find_value_index(table, column, true);
 }
 
 /* Returns true if the server may lose rows when it evaluates an equality on the column. Indexes may
@@ -164,6 +171,7 @@ static bool is_equality_unreliable(const struct model_table *table,
                                    const struct model_column *column)
 {
     return column->type->param_count > 0 || model_sasi_find(table, column->id, false) ||
+           has_unreliable_index(table, column) ||
            (find_value_index(table, column, false) &&
             (column->type->kind == MODEL_TYPE_DECIMAL ||
              (column->kind == MODEL_COLUMN_PARTITION_KEY && table->static_count)));
@@ -173,11 +181,12 @@ const struct model_index *driveri_find_server_index(const struct model_table *ta
                                                     const struct model_filter *filter)
 {
     const struct model_column *column = model_table_column_by_id(table, filter->column);
-    if (!column || !get_operator(filter->op) || model_sasi_find(table, column->id, false))
+    if (!column || !get_operator(filter->op) || model_sasi_find(table, column->id, false) ||
+        has_unreliable_index(table, column))
         return NULL;
     const struct model_index *attached = find_value_index(table, column, true);
     if (filter->op != MODEL_FILTER_EQ)
-        return has_indexed_ranges(column->type) ? attached : NULL;
+        return driveri_has_indexed_ranges(column->type) ? attached : NULL;
     if (is_equality_unreliable(table, column))
         return NULL;
     const struct model_index *legacy = find_value_index(table, column, false);

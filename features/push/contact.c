@@ -161,8 +161,8 @@ int pushi_accept_contact(struct pushi_state *state, const struct push_contact *c
         date_on_arrival(state, end, contact->response.write_us);
     state->target_hash = hash;
     state->receipt = contact->response.receipt;
-    if (!contact->has_receipts && (options->resends || options->adopts))
-        state->receipt = (struct push_receipt){0};
+    if (!contact->has_receipts && state->receipt.issuer && (options->resends || options->adopts))
+        state->receipt = (struct push_receipt){.sequence = contact->now_us / 1000};
     state->is_copy_backdated |= options->adopts && state->needs_copy;
 
     /* A cluster whose clock was fast dates its own writes ahead, and true times would lose. */

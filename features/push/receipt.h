@@ -13,7 +13,7 @@
 struct push_receipt {
     int64_t generation; /* a hash of the table's ID, truncation and replaced columns, or 0 */
     int64_t issuer;     /* a random number that a node draws once in each run; 0 if unknown */
-    int64_t sequence;   /* counts the issuer's receipts */
+    int64_t sequence;   /* counts the issuer's receipts; see pushi_target_check_truncation() */
 };
 
 struct push_response {

@@ -283,7 +283,7 @@ static int prepare_target(struct push_target *t, bool may_create, struct base_er
                                 BASE_SLICE_ARG(column->name));
     }
     base_err_clear(err);
-    return BASE_OK;
+    return t->takes_batches ? BASE_OK : pushi_target_check_truncation(t, err);
 }
 
 int push_target_begin(struct push_target *t, const struct model_table *table,

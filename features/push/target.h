@@ -57,7 +57,7 @@ struct push_contact {
     /* The ID that the cluster has assigned to its table. It differs after DROP and CREATE, and in
      * another cluster. */
     struct base_uuid table_id;
-    /* Its `write_us` is at least `now_us`. A server without receipts never sets `is_lost`. */
+    /* Its `write_us` is at least `now_us`. Without receipts, only a TRUNCATE sets `is_lost`. */
     struct push_response response;
     bool has_receipts;
     bool rejects_duplicates; /* new rows must be sent with push_target_send_new() */

@@ -52,5 +52,8 @@ BASE_MUST int pushi_target_find_table(struct push_target *target, bool may_creat
 /* Executes a write at the target's consistency level that changes nothing. It fails for the reasons
  * for which all writes to `to` would. (target_schema.c) */
 BASE_MUST int pushi_target_test_write(struct push_target *target, struct base_err *err);
+/* Takes the place of a receipt on Apache Cassandra, and sets t->response. The receipt's sequence is
+ * then the time, in milliseconds, after which a TRUNCATE has lost the device's rows. */
+BASE_MUST int pushi_target_check_truncation(struct push_target *t, struct base_err *err);
 
 #endif

@@ -89,6 +89,28 @@ int pushi_target_test_write(struct push_target *t, struct base_err *err)
     return execute(t, text, t->consistency, &reply, err);
 }
 
+int pushi_target_check_truncation(struct push_target *t, struct base_err *err)
+{
+    struct values found;
+    struct base_buf text = format(t, "SELECT truncated_at[");
+    base_buf_record(&text,
+                    model_value_to_text(model_type_scalar(MODEL_TYPE_UUID),
+                                        base_slice(&t->to->id, sizeof t->to->id), &text, NULL));
+    base_buf_add_str(&text, "] FROM system.local");
+    BASE_TRY(select_values(t, text, &found, err));
+
+    /* The record has a position in the commit log, and then the time in milliseconds. */
+    const struct base_slice record = found.items[0];
+    const int64_t truncated_ms =
+        record.len >= 8 ? (int64_t)base_get_be64(record.data + record.len - 8) : 0;
+    const int64_t now_ms = driver_pipeline_get_time_us(&t->pipeline) / 1000;
+    const int64_t since_ms = t->receipt.issuer ? 0 : t->receipt.sequence;
+    t->response.is_lost = since_ms && truncated_ms > since_ms;
+    if (!t->receipt.issuer && (!since_ms || t->response.is_lost))
+        t->response.receipt.sequence = now_ms > truncated_ms ? now_ms : truncated_ms;
+    return BASE_OK;
+}
+
 /* Reading the table. */
 
 /* Adds the keyspace's types to t->schema. A type that uses a later one waits for the next round. */
@@ -263,7 +285,7 @@ static int create_table(struct push_target *t, bool has_checks, struct base_err 
     }
 
     struct base_buf text = format(t, " ");
-    base_buf_record(&text, cql_describe_table_as_declared(&table, &text));
+    base_buf_record(&text, driver_pipeline_describe_table(&t->pipeline, &table, &text));
     return create_object(t, text, err);
 }
 

@@ -176,7 +176,7 @@ static int put_conditions(struct node_session *session, const struct partition *
         nodei_decode_target(p->items[i]->bytes, 0, 0, &target);
         *count += precondition->is_absent;
         BASE_TRY(precondition->is_absent
-                     ? model_condition_put_row(out, MODEL_CONDITION_NOT_EXISTS, target.row.lo)
+                     ? nodei_put_absence(session, &target.mutation, target.row.lo, out)
                      : nodei_put_noted_conditions(session, p->table, &target.mutation,
                                                   target.row.lo, precondition->is_found, out,
                                                   count));

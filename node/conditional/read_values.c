@@ -550,6 +550,14 @@ int nodei_put_noted_conditions(struct node_session *session, const struct model_
     return model_condition_put_row(out, MODEL_CONDITION_EXISTS, ckey);
 }
 
+int nodei_put_absence(struct node_session *session, const struct model_mutation *m,
+                      struct base_slice ckey, struct base_buf *out)
+{
+    const struct noted_row *row = find_row(session->conditional.values, m->table_id, m->pkey, ckey);
+    return row && row->exists ? BASE_E_CONDITION
+                              : model_condition_put_row(out, MODEL_CONDITION_NOT_EXISTS, ckey);
+}
+
 int nodei_put_guards(struct node_session *session, const struct model_table *table,
                      const struct model_mutation *m, struct base_buf *out, size_t *count)
 {

@@ -48,6 +48,9 @@ BASE_MUST int nodei_put_noted_conditions(struct node_session *session,
 /* Does the same for the static row and the guards of that partition. */
 BASE_MUST int nodei_put_guards(struct node_session *session, const struct model_table *table,
                                const struct model_mutation *m, struct base_buf *out, size_t *count);
+/* Appends the condition that a row is absent. Returns CONDITION if an earlier read has seen it. */
+BASE_MUST int nodei_put_absence(struct node_session *session, const struct model_mutation *m,
+                                struct base_slice ckey, struct base_buf *out);
 /* Returns true if a row of the table is noted. */
 bool nodei_has_noted_values(const struct node_session *session, struct base_uuid table_id);
 /* Forgets the rows of mutations that are committed before the transaction ends. */

@@ -54,10 +54,14 @@ static int query_file(const char *path, int flags, uint64_t id, bool *is_committ
 
     int code = sqlite.open(path, &db, flags | OPEN_PRIVATECACHE, NULL);
     if (!code)
-        code = sqlite.exec(db, "PRAGMA trusted_schema = 0; BEGIN; SELECT 1 FROM sqlite_schema WHERE "
- "name = 'ringlet_owned_tables' AND rootpage > 0", note_row, &has_registry, NULL);
+        code = sqlite.exec(db,
+                           "PRAGMA trusted_schema = 0; BEGIN; SELECT 1 FROM sqlite_schema WHERE "
+                           "name = 'ringlet_owned_tables' AND rootpage > 0",
+                           note_row, &has_registry, NULL);
 
-    snprintf(sql, sizeof sql, "SELECT 1 FROM ringlet_owned_tables WHERE node = '" NODE_DECISION_FORMAT "'", (unsigned long long)id);
+    snprintf(sql, sizeof sql,
+             "SELECT 1 FROM ringlet_owned_tables WHERE node = '" NODE_DECISION_FORMAT "'",
+             (unsigned long long)id);
     if (!code && has_registry)
         code = sqlite.exec(db, sql, note_row, is_committed, NULL);
     sqlite.close(db);
@@ -68,11 +72,11 @@ static int query_file(const char *path, int flags, uint64_t id, bool *is_committ
 static int sync_commit(char *path, struct base_err *err)
 {
     const size_t len = strlen(path);
-    strcpy(path + len, "-wal");
+    memcpy(path + len, "-wal", sizeof "-wal");
     BASE_TRY(node_sync_path(path, err));
-    strcpy(path + len, "-journal");
+    memcpy(path + len, "-journal", sizeof "-journal");
     BASE_TRY(node_sync_path(path, err));
-    strcpy(strrchr(path, '/'), "/.");
+    memcpy(strrchr(path, '/'), "/.", sizeof "/.");
     return node_sync_path(path, err);
 }
 
@@ -94,7 +98,8 @@ int nodei_read_decision(const struct node *node, const struct nodei_intent *inte
     const int code = query_file(path, node->is_secondary ? OPEN_READONLY : OPEN_READWRITE,
                                 intent->id, is_committed);
     if (code)
-        return base_err_set(err, code == CODE_BUSY || code == CODE_PROTOCOL ? BASE_E_BUSY : BASE_E_IO,
+        return base_err_set(err,
+                            code == CODE_BUSY || code == CODE_PROTOCOL ? BASE_E_BUSY : BASE_E_IO,
                             "a COMMIT was interrupted, and only %s has its outcome, but cannot be "
                             "read (SQLite's code %d); use a partitioned table of that file in SQL",
                             path, code);

@@ -199,7 +199,7 @@ int nodei_prepared_save(struct node_session *session, const struct model_write *
     return rc;
 }
 
-/* Keeps other schema changes away from those in the slot, which must apply to the present schema. */
+/* Keeps other schema changes away from those in the slot, which must apply to this schema. */
 static int pin_schema(struct node_session *session, const struct contents *c, struct base_err *err)
 {
     struct node *node = session->node;
@@ -346,7 +346,8 @@ static void forget(struct node *node)
     lsm_load_close(p->load);
     p->load = NULL;
     p->id = 0;
-    p->is_adopted = p->is_committed = p->is_visible = p->pins_schema = false;
+    p->pins_schema = false;
+    p->is_adopted = p->is_committed = p->is_visible = false;
     if (p->has_locks)
         (void)nodei_commit_end(node, NULL, &p->commit, BASE_OK);
     p->has_locks = false;

@@ -32,8 +32,8 @@ BASE_MUST int nodei_prepared_settle(struct node_session *session, uint64_t id, u
 BASE_MUST int nodei_settle_abandoned(struct node *node, struct base_err *err);
 static inline int nodei_check_prepared(struct node *node, struct base_err *err)
 {
-    return BASE_UNLIKELY(atomic_load_explicit(&node->shared_state->prepared_id,
-                                              memory_order_relaxed))
+    return BASE_UNLIKELY(
+               atomic_load_explicit(&node->shared_state->prepared_id, memory_order_relaxed))
                ? nodei_settle_abandoned(node, err)
                : BASE_OK;
 }

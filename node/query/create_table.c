@@ -344,10 +344,6 @@ int node_store_definition(struct node_session *session, const struct model_table
     if (table->view || model_table_get_sql_definition(table).len)
         return BASE_OK;
 
-    /* Apache Cassandra would accept `extensions`, announce a schema change and discard them. */
-    if (node_is_cql_only(session->node))
-        return base_err_set(err, BASE_E_INVALID, "plain CQL cannot store it");
-
     /* The other entries refer to an earlier definition. */
     const struct node_alteration alteration = {
         .table = table,

@@ -143,13 +143,13 @@ class Project(unittest.TestCase):
             max(self.directory.glob("app/migrations/0*.py")).unlink()
             self.write("app/models.py", before)
 
-    def check_migrations(self):
+    def check_migrations(self, column="last seen"):
         self.assertEqual(self.sql("SELECT name, partition, descending FROM ringlet_columns('app_reading') WHERE key ORDER BY key"),
                          [("sensor_id", 1, 0), ("day", 1, 0), ("at", 0, 1)])
 
-        added = "    seen = models.DateTimeField(null=True, db_index=True, db_column='last seen')\n    tags = models.JSONField(null=True)\n"
+        added = f"    seen = models.DateTimeField(null=True, db_index=True, db_column='{column}')\n    tags = models.JSONField(null=True)\n"
         self.migrate_to(MODELS.replace("days=30", "days=1").replace(CELSIUS, CELSIUS + added))
-        self.assertEqual(self.sql("SELECT columns FROM ringlet_indexes('app_reading')"), [('["last seen"]',)])
+        self.assertEqual(self.sql("SELECT columns FROM ringlet_indexes('app_reading')"), [(f'["{column}"]',)])
         self.python("Reading.objects.create(**reading(1), seen=at, tags=[1]); assert Reading.objects.get(seen=at).seen == at")
         self.assertEqual(self.sql("SELECT round(ringlet_ttl / 86400.0) FROM app_reading ORDER BY at"), [(30,), (1,)])
 
@@ -158,7 +158,7 @@ class Project(unittest.TestCase):
         self.manage("migrate")
         self.python("Reading.objects.get(tags=[1]).delete()")
         self.migrate_to(MODELS)
-        self.sql("SELECT [last seen] FROM app_reading", error="no such column")
+        self.sql(f"SELECT [{column}] FROM app_reading", error="no such column")
         self.check_rows()
 
     def check_random_migrations(self):
@@ -402,6 +402,24 @@ class WithRole(Project):
         self.check_rights()
         self.check_migrations()
         self.check_commands()
+
+
+if "CASSANDRA" in os.environ:
+    class OnCassandra(Project):
+        """Uses the Apache Cassandra at $CASSANDRA (HOST:PORT). Each command has connections of its own."""
+
+        def choose_database(self):
+            return {"NAME": f"cassandra://{os.environ['CASSANDRA']}/{self.keyspace}?timeout=60000"}
+
+        def test_site(self):
+            self.fill()
+            self.check_rows()
+            self.python("Reading.objects.create(**{**reading(5), 'celsius': None})", error="IntegrityError")
+            self.check_migrations("last_seen")  # Cassandra cannot index a column whose name has a space.
+            self.check_commands()
+
+        def test_refused_migrations_change_nothing(self):
+            self.check_refused_migrations()
 
 
 gc.freeze()  # a collection in a child would copy the pages of all those modules

@@ -1,10 +1,13 @@
-"""The fixture `engine` runs a test on an embedded store and in a cluster."""
+"""The fixture `engine` runs a test on an embedded store and in a cluster, or else on the Apache Cassandra at $CASSANDRA
+(HOST:PORT). There, each transaction has a new connection, which has not created the tables."""
 import itertools
+import os
 
 import pytest
 import ringlet
-from sqlalchemy import create_engine
+from sqlalchemy import NullPool, create_engine
 
+CASSANDRA = os.environ.get("CASSANDRA")
 KEYSPACES = itertools.count()
 ROLES = {"authenticator": "PasswordAuthenticator", "authorizer": "CassandraAuthorizer"}
 
@@ -23,17 +26,19 @@ def create_keyspace(cluster):
     return f"{cluster.url.replace('http', 'ringlet')}/{name}"
 
 
-@pytest.fixture(params=["embedded", "cluster"])
+@pytest.fixture(params=["cassandra"] if CASSANDRA else ["embedded", "cluster"])
 def make_url(request, tmp_path):
     """Returns a function that gives the URL of a new database."""
     if request.param == "embedded":
         return lambda: f"ringlet:///{tmp_path}/app{next(KEYSPACES)}.db"
+    if request.param == "cassandra":
+        return lambda: f"ringlet+cassandra://{CASSANDRA}/shop{os.getpid()}_{next(KEYSPACES)}?timeout=60000"
     return lambda: create_keyspace(request.getfixturevalue("cluster"))
 
 
 @pytest.fixture
 def engine(make_url):
-    engine = create_engine(make_url())
+    engine = create_engine(make_url(), **{"poolclass": NullPool} if CASSANDRA else {})
     yield engine
     engine.dispose()
 

@@ -11,7 +11,7 @@ from alembic.config import Config
 from alembic.operations import Operations
 from alembic.runtime.migration import MigrationContext
 from alembic.util import CommandError
-from conftest import is_partitioned, run
+from conftest import CASSANDRA, is_partitioned, run
 from sqlalchemy import Column, Integer, String
 
 pytestmark = pytest.mark.filterwarnings("error")
@@ -88,6 +88,7 @@ def test_autogenerate_keeps_partitioned_tables(notes):
 
 
 def test_batch_mode(notes):
+    score = "score" if CASSANDRA else "stars"  # Cassandra can rename only the columns of a key.
     for name, options in (("notes", {}), ("NOTES", {}), ("notes", {"copy_from": make_ordinary_notes()}),
                           ("teams", {"table_kwargs": {"ringlet_ttl": 5}})):
         with pytest.raises(sa.exc.CompileError, match="cannot rebuild"), migrate(notes) as op:
@@ -96,13 +97,14 @@ def test_batch_mode(notes):
 
     with migrate(notes) as op:
         with op.batch_alter_table("notes", recreate="never") as batch:
-            batch.alter_column("score", new_column_name="stars")
+            if not CASSANDRA:
+                batch.alter_column("score", new_column_name=score)
             batch.drop_column("price")
         with op.batch_alter_table("teams") as batch:
             batch.create_unique_constraint("one_name", ["name"])
 
     assert sa.inspect(notes).get_table_names() == ["notes", "teams"]
-    assert run(notes, "SELECT title, stars, ringlet_ttl > 0 FROM notes") == [("a", 1.5, 1)]
+    assert run(notes, f"SELECT title, {score}, ringlet_ttl > 0 FROM notes") == [("a", 1.5, 1)]
 
 
 def test_only_an_embedded_table_is_renamed(notes):

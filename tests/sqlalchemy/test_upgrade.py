@@ -8,7 +8,8 @@ import sqlalchemy as sa
 
 def test_old_database_is_refused(make_url):
     old = sa.create_engine(make_url())
-    with contextlib.closing(ringlet.connect(str(old.url).removeprefix("ringlet:///").replace("ringlet://", "http://"))) as db:
+    url = str(old.url).removeprefix("ringlet:///").replace("ringlet://", "http://").removeprefix("ringlet+")
+    with contextlib.closing(ringlet.connect(url)) as db:
         db.execute("CREATE VIRTUAL TABLE Users USING ringlet(id INTEGER PRIMARY KEY, allow_filtering='1', short_names='no')")
 
     for use in sa.MetaData().create_all, sa.inspect, sa.Engine.connect:

@@ -10,7 +10,7 @@ from liveness import check_errors
 from rules import apply_rule_1, apply_rule_2
 from serial import check_order
 from statements import Generator
-from tables import ALL_TABLES, BULK, TABLES
+from tables import ALL_TABLES, BULK
 
 KEYS_PER_BASE = 10  # more than any table has partitions
 
@@ -65,7 +65,7 @@ class Checker:
         while self.state is None:
             self.populate()
 
-        tables = self.rng.sample(TABLES, self.rng.choice((1, 1, 2, 2, 3)))
+        tables = self.rng.sample(self.target.tables, self.rng.choice((1, 1, 2, 2, 3)))
         generator = self.begin_round([BULK, *tables[2:]] if self.is_bulk else tables)
         clients = self.rng.sample(self.target.clients, self.rng.randint(2, len(self.target.clients)))
         schedule({client: [generator.transaction() for _ in range(self.rng.randint(1, 5))] for client in clients})
@@ -73,7 +73,7 @@ class Checker:
 
     def populate(self):
         self.base += KEYS_PER_BASE
-        tables = ALL_TABLES if self.is_bulk else TABLES
+        tables = ALL_TABLES if self.is_bulk else self.target.tables
         self.state = dict.fromkeys(tables, ())
 
         generator = self.begin_round(tables)
@@ -147,7 +147,8 @@ class Checker:
         audit = fixture.wait_until("the audit to commit", try_audit)
 
         tables = generator.tables
-        operations = list(apply_rule_1(self.history) if self.target.rule == 1 else apply_rule_2(self.history, self.counts))
+        margin_ns = 2_000_000 * self.target.is_plain_cql  # Cassandra dates a conditional write in whole milliseconds.
+        operations = list(apply_rule_1(self.history) if self.target.rule == 1 else apply_rule_2(self.history, self.counts, margin_ns))
         check_order(tables, tuple(self.state[table] for table in tables), operations)
         self.count()
 

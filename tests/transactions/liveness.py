@@ -88,6 +88,9 @@ def evaluate_error(target, transaction, step, others):
 
     if has_fault and (target.is_cluster or step.error == DIED):
         return None
+    if target.is_plain_cql and step.error != CONFLICT and "ringlet_last_write_wins" in step.message:
+        has_range = any(each.statement.kind in ("select_range", "aggregate_partition") for each in transaction.steps)
+        return None if has_range else "conditions can protect all that it has read"
     if step.error == BUSY:
         return evaluate_busy(transaction, step, others)
     if step.error == CONFLICT and target.is_cluster:

@@ -78,15 +78,16 @@ class ClusterTransaction:
                 (dirty_until_rollback if step.statement.is_undone else dirty).add(part.partition)
 
 
-def find_races(writers):
+def find_races(writers, margin_ns):
     """Returns the partitions in which a blind write was simultaneous with another commit. It may have escaped a check,
     and timestamps decide which cells remain."""
     return {partition for partition, transactions in writers.items()
             for first, second in itertools.combinations(transactions, 2)
-            if (first.is_blind or second.is_blind) and overlap(first.write_interval, second.write_interval)}
+            if (first.is_blind or second.is_blind)
+            and overlap((first.write_interval[0] - margin_ns, first.write_interval[1] + margin_ns), second.write_interval)}
 
 
-def apply_rule_2(history, counts):
+def apply_rule_2(history, counts, margin_ns=0):
     """A cluster checks what the writes of a transaction depend on.
 
     All writes of a transaction take effect at one moment of its COMMIT, at which its checked reads hold. Every other
@@ -103,7 +104,7 @@ def apply_rule_2(history, counts):
         for partition in each.written | {part.partition for _, part in each.checked if each.written}:
             users[partition].append(each)
 
-    races = find_races(users)
+    races = find_races(users, margin_ns)
     counts.update({"written partitions": len(writers), "partitions with blind races": len(races)})
 
     for each in transactions:

@@ -357,6 +357,11 @@ def delete_many(g, table):
     return change_many(g, table, f"DELETE FROM {table}")
 
 
+# Apache Cassandra checks only the rows of one partition that a statement names.
+PLAIN_CQL_KINDS = (select_row, select_range, aggregate_partition, insert, replace, insert_if_absent, insert_several,
+                   change_row, change_static, move_within_partition)
+
+
 class Generator:
     """Draws the transactions of one round. A transaction is a list of statements, including BEGIN and its end.
 
@@ -365,6 +370,7 @@ class Generator:
     def __init__(self, rng, target, tables, base):
         self.rng, self.target, self.tables, self.base = rng, target, tables, base
         self.last_rows = {}  # by table
+        self.partition = None  # over plain CQL, the only one that the current transaction uses
 
         self.rows = {}  # the primary keys that statements choose from, by table
         for table in tables:
@@ -431,7 +437,7 @@ class Generator:
         return f"{condition} AND seen({columns})" if self.target.rule == 1 and self.rng.random() < 0.4 else condition
 
     def is_possible(self, each, table, is_alone):
-        if self.target.is_cluster and each.is_embedded_only:
+        if (self.target.is_cluster and each.is_embedded_only) or (self.target.is_plain_cql and each.make not in PLAIN_CQL_KINDS):
             return False
         return (not each.needs or getattr(table, each.needs)) and (is_alone or not each.is_alone)
 
@@ -439,7 +445,13 @@ class Generator:
         table = self.choose(*self.tables)
         kinds = [each for each in self.kinds if self.is_possible(each, table, is_alone) and each.writes == writes]
         chosen, = self.rng.choices(kinds, [each.weight for each in kinds])
-        return dataclasses.replace(chosen.make(self, table), kind=chosen.make.__name__)
+        statement = dataclasses.replace(chosen.make(self, table), kind=chosen.make.__name__)
+
+        if self.target.is_plain_cql:
+            self.partition = self.partition or (statement.reads + statement.writes)[0]
+            if self.partition not in statement.reads + statement.writes:
+                return self.statement(writes, is_alone)
+        return statement
 
     def add_savepoint(self, body):
         first = self.rng.randrange(len(body))
@@ -464,6 +476,7 @@ class Generator:
 
     def transaction(self):
         self.last_rows.clear()
+        self.partition = None
         shape, = self.rng.choices(("statement", "BEGIN", "BEGIN IMMEDIATE", "read only", "flush", "compact"),
                                   (32, 42, 12, 12, 1, 0.5))
         if shape == "statement" or (shape in ("flush", "compact") and not self.target.is_embedded):

@@ -1,12 +1,14 @@
-"""The systems under test: plain SQLite, an embedded store and a cluster. Each creates the tables and its clients."""
+"""The systems under test: plain SQLite, an embedded store, a cluster and Apache Cassandra. Each creates the tables and
+its clients."""
 import dataclasses
+import os
 import shutil
 import time
 
 import fixture
 from clients import Client, Process
 from statements import control
-from tables import ALL_TABLES, BALLAST, BALLAST_DEFINITION, TRANSACTION_SIZE_MAX
+from tables import ALL_TABLES, BALLAST, BALLAST_DEFINITION, TABLES, TRANSACTION_SIZE_MAX
 
 EXTENSION = fixture.BUILD + "/ringlet.so"
 
@@ -24,7 +26,8 @@ class Layout:
 
 class Target:
     """`faults` has the intervals in which a process was killed or the cluster was disturbed."""
-    is_embedded = is_cluster = False
+    is_embedded = is_cluster = is_plain_cql = False
+    tables = TABLES
     rule = 1
 
     def __init__(self, rng):
@@ -128,7 +131,7 @@ class Ringlet(Target):
         if self.rng.random() < 0.6:
             return self.make_layout("imported", ":memory:", "SELECT ringlet_import('public')")
 
-        tables = [*ALL_TABLES, BALLAST] if self.is_embedded else ALL_TABLES
+        tables = [*ALL_TABLES, BALLAST] if self.is_embedded else self.tables if self.is_plain_cql else ALL_TABLES
         attach = [f"CREATE VIRTUAL TABLE IF NOT EXISTS {('main', 'second')[i % 2]}.{table} USING ringlet(public.{table})"
                   for i, table in enumerate(tables)]
         return self.make_layout("two files of its own", f"{self.directory}/{name}1.db",
@@ -209,3 +212,20 @@ class ClusterAsRole(Cluster):
 
         role.create("SELECT, MODIFY ON KEYSPACE public")
         self.connect = f"SELECT ringlet_connect{tuple(role.arguments)}"
+
+
+class Cassandra(Ringlet):
+    """The Apache Cassandra at $CASSANDRA (HOST:PORT), whose keyspace `public` is replaced."""
+    is_cluster = is_plain_cql = True
+    rule = 2
+    tables = tuple(table for table in TABLES if not table.is_transactional)
+
+    def start(self):
+        self.connect = f"SELECT ringlet_connect('cassandra://{os.environ['CASSANDRA']}?timeout=60000')"
+        self.create_tables(self.make_layout("creator", ":memory:"),
+                           ["SELECT ringlet_cql('DROP KEYSPACE IF EXISTS public')",
+                            "SELECT ringlet_cql('%s')" % fixture.keyspace("public", 1).replace("'", "''"),
+                            *(sql for table in self.tables for sql in table.define_in_ringlet())])
+
+    def start_clients(self, waits, kind=Client):
+        super().start_clients(True, kind)

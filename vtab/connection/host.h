@@ -120,7 +120,8 @@ enum vtabi_capability {
     VTABI_REPORT_TRUNCATION, /* a read fails if the client has missed a TRUNCATE */
     VTABI_RESCALE_KEYS,      /* a write can change only the scale of a decimal key */
     VTABI_SET_CELL_TIMES,    /* a write can give the row marker and each cell their own times */
-    VTABI_EDIT_DEFINITIONS,  /* the schema keeps the order of columns, and an editable definition */
+    VTABI_ORDER_COLUMNS,     /* a table without a definition keeps the order of its columns */
+    VTABI_HIDE_TABLES,       /* a new table can be hidden until its transaction commits */
     VTABI_DROP_ATOMICALLY,   /* one schema change can drop several tables */
     VTABI_TRACK_SCHEMA,      /* the client can cheaply confirm its schema before a commit */
     VTABI_PREPARE_CQL,       /* CQL is prepared in this process */

@@ -135,7 +135,8 @@ void vtabi_pragmas_watch(struct vtabi_host *host, const char *schema)
     if (w || !file || !file->pMethods || host->barrier.count)
         return;
 
-    w = malloc(sizeof *w + strlen(path) + sizeof VTABI_STORE_SUFFIX);
+    const size_t size = strlen(path) + sizeof VTABI_STORE_SUFFIX;
+    w = malloc(sizeof *w + size);
     if (w)
         *w = (struct vtabi_pragma_watch){
             .db = host->db, .synchronous = -1, .has_header_change = true};
@@ -144,7 +145,7 @@ void vtabi_pragmas_watch(struct vtabi_host *host, const char *schema)
         return;
     }
 
-    strcat(strcpy(w->store, path), VTABI_STORE_SUFFIX);
+    snprintf(w->store, size, "%s" VTABI_STORE_SUFFIX, path);
     w->layer.methods.xRead = read_file;
     w->layer.methods.xFileControl = control_file;
     w->layer.methods.xShmLock = w->layer.methods.xShmLock ? lock_wal : NULL;

@@ -809,7 +809,8 @@ int vtabi_fail_missing_key(const struct vtabi_table *table, const struct vtabi_b
         return base_err_set(
             err, BASE_E_INVALID,
             "%s: the server's index %.*s cannot answer this query (a range "
-            "requires an index USING 'sai' on a number or a time; SASI is never used), and the "
+            "requires an index USING 'sai' on a number or a time; SASI is never used, nor is "
+            "'sai' beside static columns), and the "
             "partition key is missing: %s. To scan the whole table instead, put "
             "%.*s = 1 in the WHERE clause, or run SELECT ringlet_allow_filtering(1)",
             table->name, BASE_SLICE_ARG(index->name), names,

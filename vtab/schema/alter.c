@@ -552,8 +552,6 @@ static int check_alterable(const struct vtabi_alter *a)
         reason = "it is read-only; " MODEL_LEGACY_REMEDY;
     else if (a->found->view)
         reason = "it is a materialized view";
-    else if (!vtabi_site_can(a->table->site, VTABI_EDIT_DEFINITIONS))
-        reason = "a server that gets only CQL cannot change its stored definition; use ringlet_cql";
     else
         return node_prepare_write(a->table->site->session, a->err);
 

@@ -805,9 +805,34 @@ static int compare_as_described(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+/* Moves the columns of the stored definition to the front of `sorted`, in their order there. */
+static int order_as_defined(struct base_arena *arena, const struct model_table *found,
+                            const struct model_column **sorted)
+{
+    struct sql_definition stored;
+    const int rc = sql_definition_parse_stored(arena, found, &stored, NULL);
+    const struct sql_declared_column **places =
+        base_arena_alloc(arena, found->column_count * sizeof(void *));
+    if (rc != BASE_OK || !places)
+        return places ? rc : BASE_E_NOMEM;
+
+    for (size_t i = 0, at; i < found->column_count; i++) {
+        const struct model_column *column = sorted[i];
+        const struct sql_declared_column *place =
+            sql_definition_find_column(&stored, column->name, sql_get_key_position(found, column));
+        for (at = i; at > 0 && place && (!places[at - 1] || places[at - 1] > place); at--) {
+            places[at] = places[at - 1];
+            sorted[at] = sorted[at - 1];
+        }
+        places[at] = place;
+        sorted[at] = column;
+    }
+    return BASE_OK;
+}
+
 /* Returns the columns in their default order, or NULL if memory is exhausted. The order is that of
- * their ids, except for a table without a stored definition over plain CQL, whose ids depend on
- * the schemas that this process has seen. */
+ * their ids, except over plain CQL. There the ids of a table that was created without a definition
+ * depend on the schemas that a process has seen. */
 static const struct model_column **sort_columns(struct vtabi_table *table,
                                                 const struct model_table *found)
 {
@@ -817,10 +842,12 @@ static const struct model_column **sort_columns(struct vtabi_table *table,
         return NULL;
     for (size_t i = 0; i < found->column_count; i++)
         sorted[i] = &found->columns[found->columns_by_id[i]];
-    if (!vtabi_site_can(table->site, VTABI_EDIT_DEFINITIONS) &&
-        !model_table_get_sql_definition(found).len)
+    if (vtabi_site_can(table->site, VTABI_ORDER_COLUMNS))
+        return sorted;
+
+    if (!model_table_has_column_order(found))
         qsort(sorted, found->column_count, sizeof *sorted, compare_as_described);
-    return sorted;
+    return order_as_defined(&table->arena, found, sorted) == BASE_E_NOMEM ? NULL : sorted;
 }
 
 /* Returns the place of the column among the recorded ones, or -1. It tries `likely` first. */

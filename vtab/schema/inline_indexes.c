@@ -111,7 +111,7 @@ static int create_index(struct vtabi_alter *a, struct base_slice body)
     const struct base_slice name = sql_next_token(&body);
     struct base_slice rest = body;
     BASE_TRY(vtabi_table_look_up(a->table, &a->schema, &a->found, a->err));
-    if (sql_skip_past(&rest, "using") || !vtabi_site_can(a->table->site, VTABI_EDIT_DEFINITIONS))
+    if (sql_skip_past(&rest, "using"))
         return create_cql_index(a, name, body);
 
     const char *text;

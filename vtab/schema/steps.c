@@ -222,7 +222,7 @@ int vtabi_steps_create(struct vtabi_site *site, struct node_definition definitio
 {
     enum { TRIES_MAX = 3 };
     definition.is_hidden =
-        !sqlite3_get_autocommit(site->host->db) && vtabi_site_can(site, VTABI_EDIT_DEFINITIONS);
+        !sqlite3_get_autocommit(site->host->db) && vtabi_site_can(site, VTABI_HIDE_TABLES);
 
     for (int tries = 1;; tries++) {
         BASE_TRY(node_create_table(site->session, &definition, exists, err));

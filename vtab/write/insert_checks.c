@@ -20,8 +20,8 @@ static int check_order_is_known(struct vtabi_write *w)
 {
     const struct vtabi_table *table = w->table;
     if (!table->is_mirrored || !table->attached || table->column_count == 1 ||
-        vtabi_site_can(table->site, VTABI_EDIT_DEFINITIONS) ||
-        !(w->insert_flags & VTABI_INSERT_BY_POSITION))
+        vtabi_site_can(table->site, VTABI_ORDER_COLUMNS) ||
+        model_table_has_column_order(w->schema) || !(w->insert_flags & VTABI_INSERT_BY_POSITION))
         return BASE_OK;
 
     return base_err_set(w->err, BASE_E_INVALID,

@@ -221,16 +221,14 @@ static bool is_descending(const char *with, struct base_slice name)
 }
 
 /* Returns true if a new column keeps the microseconds of its field, given the type that has been
- * inferred. Apache Cassandra could not record that its bigint is a time, so there it is one
- * only if the field's metadata says so. */
-static bool keeps_microseconds(struct capi_load *load, const struct capi_source *field,
-                               const struct model_type *inferred)
+ * inferred. */
+static bool keeps_microseconds(const struct capi_source *field, const struct model_type *inferred)
 {
     const bool has_hint = field->cql_type.len > 0;
     while (field->dictionary)
         field = field->dictionary;
     return field->format.inferred == MODEL_TYPE_TIMESTAMP && field->format.unit_ns <= 1000 &&
-           (has_hint ? inferred->kind == MODEL_TYPE_BIGINT : !node_is_cql_only(load->op.node));
+           (!has_hint || inferred->kind == MODEL_TYPE_BIGINT);
 }
 
 static int add_new_target(struct capi_load *load, const struct capi_source *field)
@@ -256,7 +254,7 @@ static int add_new_target(struct capi_load *load, const struct capi_source *fiel
         return base_err_wrap(load->err, rc, "column %.*s", BASE_SLICE_ARG(field->name));
 
     struct capi_type *type = &load->types[i];
-    const bool has_us = keeps_microseconds(load, field, column.type);
+    const bool has_us = keeps_microseconds(field, column.type);
     BASE_TRY(capi_type_init(type, &load->arena, has_us ? &model_sql_datetime_us : column.type));
     column.type = model_sql_get_cql_type(type->cql);
     copy_formats(field, type);

@@ -227,8 +227,7 @@ class ExistingServer(Shared):
     """A server that is already running, usually Apache Cassandra 5.0 with its default configuration."""
 
     large_values = False  # They would exceed batch_size_fail_threshold.
-    transactional_tables = materialized_views = change_feeds = stores_definitions = False
-    changes_indexes = False  # Cassandra rejects queries that would use an index while it builds that index.
+    transactional_tables = materialized_views = change_feeds = False
     is_remote = True
 
     def __init__(self, options, scratch):

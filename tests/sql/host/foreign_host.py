@@ -112,7 +112,7 @@ db.execute("INSERT INTO t(a, b, v) VALUES (5, 5, 'mine')")
 other.execute("SELECT ringlet_cql('ALTER TABLE k.t ADD aa TEXT')")
 time.sleep(1.1)
 assert one(db, "SELECT v FROM t WHERE a = 5") == 'mine'
-fails('commit first', db, "SELECT ringlet_cql('ALTER TABLE k.t ADD refused TEXT')")
+fails('commit first', db, "SELECT ringlet_cql('CREATE TYPE k.refused (a TEXT)')")
 db.execute('COMMIT')
 assert one(other, "SELECT ringlet_cql('SELECT aa, v, w FROM k.t WHERE a = 5')") == '[{"aa": null, "v": "mine", "w": null}]'
 

@@ -186,18 +186,6 @@ class DatabaseWrapper(sqlite.DatabaseWrapper):
 
         if partitioned:
             raw.execute("SELECT ringlet_allow_filtering(1)")  # for the tables of unmanaged models
-        if self.url and self.url.address.startswith("cassandra://"):
-            for model in partitioned_models():
-                self._declare(raw, model)
-
-    def _declare(self, raw, model):
-        """Tell the connection a table's types and constraints if the server, like Apache Cassandra, does not store them."""
-        sql = "SELECT 1 FROM partitioned.sqlite_schema WHERE name = lower(?) AND sql NOT LIKE '%short_names%'"
-        if tables.values(raw, sql, model._meta.db_table):
-            try:
-                raw.execute(self.schema_editor().partitioned_table_sql(model, "IF NOT EXISTS "))
-            except Database.OperationalError as error:  # `migrate` must still be able to connect
-                warnings.warn(f"Do not use {model._meta.label} until it agrees with its table: {error}", RuntimeWarning)
 
     def connect_as_admin(self, name=None):
         """Return a context manager for a separate DB-API connection in autocommit mode with the administrative functions.

@@ -131,7 +131,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
         conflict = "" if options.last_write_wins else " ON CONFLICT ABORT"
         return f"{', '.join(columns)}, PRIMARY KEY ({', '.join(key)}){conflict}, ttl={options.ttl_s}"
 
-    def partitioned_table_sql(self, model, prefix):
+    def _partitioned_table_sql(self, model, prefix):
         """Return the CREATE statement of a partitioned model, with `prefix` before the table's name."""
         name = prefix + quote(model._meta.db_table)
         options = f"last_write_wins={int(self._options(model).last_write_wins)}, allow_filtering=1, short_names='no'"
@@ -163,7 +163,7 @@ class DatabaseSchemaEditor(sqlite.DatabaseSchemaEditor):
 
         # In a cluster, the table may remain from a migration that was interrupted.
         self._check(model)
-        self.execute(self.partitioned_table_sql(model, "IF NOT EXISTS partitioned." if self.connection.url else ""), None)
+        self.execute(self._partitioned_table_sql(model, "IF NOT EXISTS partitioned." if self.connection.url else ""), None)
         self._check_existing_table(model)
         for field in filter(self._is_indexed, model._meta.local_concrete_fields):
             self._set_index(model, field, True)

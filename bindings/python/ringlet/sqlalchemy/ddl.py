@@ -185,8 +185,6 @@ class ExecutionContext(SQLiteExecutionContext):
 
         # The table would remain without its index, and a second create_all() would succeed.
         if isinstance(change, CreateTable) and change.element.indexes and is_partitioned(change.element):
-            if connection.exec_driver_sql("SELECT ringlet_plain_cql()").scalar():
-                _refuse(change.element, "a new index over plain CQL", "create it with CQL")
             if is_in_shared_transaction:
                 _refuse(change.element, "a new index in a transaction", _COMMIT_FIRST)
 
