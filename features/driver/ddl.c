@@ -249,7 +249,7 @@ int driveri_rewrite_ddl(struct node_session *session, const struct cql_statement
             statement->alter == CQL_ALTER_ADD))))
         return BASE_OK;
 
-    /* The server judges a statement that Ringlet does not understand. */
+    /* The server validates a statement that Ringlet does not understand. */
     BASE_TRY(driveri_refresh_schema(node, session, true, err));
     BASE_AUTO_ARENA(arena);
     struct model_schema *schema = node_schema(node);

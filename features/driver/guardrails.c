@@ -51,7 +51,7 @@ bool driveri_learn_guardrail(struct driveri_client *f, const char *text,
 }
 
 /* A page can have too many bytes, or too many tombstones. Before version 5, the protocol does not
- * tell the second from other failures of a replica. */
+ * distinguish the second from other failures of a replica. */
 bool driveri_shrink_failed_page(int rc, const struct driver_reply *reply, int32_t *page_size)
 {
     const bool has_failed =

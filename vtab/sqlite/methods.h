@@ -21,7 +21,7 @@ struct vtabi_layer {
     const char *kind;   /* a static string, whose address identifies the owner */
 };
 
-/* Puts the layer on an open file. The caller, who holds the connection's mutex, then changes
+/* Puts the layer on an open file. The caller, which holds the connection's mutex, then changes
  * layer->methods. Returns false, and does nothing, if the methods have an unknown version. */
 bool vtabi_layer_add(struct vtabi_layer *layer, sqlite3_file *file, const char *kind);
 /* Removes the layer, unless that has been done or SQLite has closed the file. */
