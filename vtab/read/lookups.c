@@ -25,6 +25,7 @@
 #define KEY_BYTES_MAX 8192                  /* a longer command is executed as usual */
 #define PARTS_MAX 16                        /* so is a longer IN, which has its own groups */
 #define INDEX_GROUP_MAX 32                  /* each lookup in an index may involve every node */
+#define ROWS_PER_LISTED_KEY 32              /* more, on average, make a list too wasteful */
 #define ROWS_PER_GUESS 32                   /* outer rows that a forecast may examine */
 
 /* Credit. Every lookup that misses earns 1, so that prefetching is eventually tried again. */
@@ -51,8 +52,8 @@ struct prefetch {
     uint64_t hash;
     struct base_slice key; /* empty once the cursor has taken the read */
     struct model_read *cmd;
-    struct node_read *read;    /* NULL if it has not been opened */
-    struct model_live_row row; /* the result of fetch_list(), which has no read; may be empty */
+    struct node_read *read;               /* NULL if it has not been opened */
+    struct vtabi_saved_row *first, *last; /* the result of fetch_list(), which has no read */
 };
 
 struct vtabi_lookups {
@@ -72,6 +73,7 @@ struct vtabi_lookups {
     uint64_t requested_at, received_at;
     size_t page_bytes; /* the average size of its first pages */
     bool has_strayed;  /* the previous lookup was not predicted */
+    bool avoids_lists; /* fetch_list() has failed, or met large partitions */
 
     int credit;
     /* The number of unused guesses less that of used ones, with more weight on recent groups.
@@ -215,6 +217,15 @@ static bool retain_row(struct base_arena *arena, struct model_live_row *row)
            retain(arena, &row->ckey) && retain(arena, &row->row);
 }
 
+/* Returns NULL if memory is exhausted. */
+static struct vtabi_saved_row *copy_row(struct base_arena *arena, const struct model_live_row *live)
+{
+    struct vtabi_saved_row *saved = base_arena_alloc(arena, sizeof *saved);
+    if (saved)
+        *saved = (struct vtabi_saved_row){.live = *live};
+    return saved && retain_row(arena, &saved->live) ? saved : NULL;
+}
+
 /* Returns a copy that does not depend on xFilter's arguments, or NULL if memory is exhausted. */
 static struct model_read *copy_command(struct base_arena *arena, const struct model_read *from)
 {
@@ -287,19 +298,52 @@ static int fetch_group(struct cursor *c, struct base_err *err)
     return BASE_OK;
 }
 
-/* Over cassandra://, one SELECT can fetch many rows if the table has a simple primary key. The
- * cursor notes the values for COMMIT itself there, so rule 2 holds. */
+/* Over plain CQL, one SELECT can fetch many partitions if their key has one column. The cursor
+ * notes the values for COMMIT itself there, so rule 2 holds. */
 static bool uses_list(const struct cursor *c)
 {
-    return vtabi_cursor_looks_up_rows(c) && !c->plan.prefix_count && !c->cmd.reversed &&
-           c->lookups->page_bytes <= SMALL_PAGE_BYTES &&
-           node_keys_per_read(c->site->session, c->binding->table, NODE_GROUPED_READS_MAX) > 1;
+    const struct model_table *table = c->binding->table;
+    return c->plan.kind == VTABI_PLAN_PARTITION && !table->static_count &&
+           !c->lookups->avoids_lists && c->lookups->page_bytes <= SMALL_PAGE_BYTES &&
+           node_keys_per_read(c->site->session, table, NODE_GROUPED_READS_MAX) > 1;
 }
 
 static int compare_keys(const void *a, const void *b)
 {
     return base_slice_compare((*(struct prefetch *const *)a)->cmd->pkey,
                               (*(struct prefetch *const *)b)->cmd->pkey);
+}
+
+/* Returns the one slice that all reads of the group have, or else the whole partition. */
+static struct model_slices get_common_slice(const struct vtabi_lookups *l)
+{
+    static const struct model_range all = {0};
+    const struct model_range *first = l->group[0].cmd->slices.ranges;
+    for (const struct prefetch *p = l->group; p < l->group + l->count; p++)
+        if (p->cmd->slices.count != 1 || !base_slice_equal(p->cmd->slices.ranges->lo, first->lo) ||
+            !base_slice_equal(p->cmd->slices.ranges->hi, first->hi))
+            return (struct model_slices){&all, 1};
+    return l->group[0].cmd->slices;
+}
+
+/* Adds a row, which follows the earlier ones, to the result of `p` if that selects it. Returns
+ * false if the group has no memory left. */
+static bool add_listed_row(struct base_arena *arena, struct prefetch *p,
+                           const struct model_live_row *row)
+{
+    if (!model_slices_contain(&p->cmd->slices, row->ckey))
+        return true;
+    struct vtabi_saved_row *saved = arena->size_bytes < MEMORY_MAX ? copy_row(arena, row) : NULL;
+    if (!saved)
+        return false;
+
+    if (p->cmd->reversed || !p->first) {
+        saved->next = p->first;
+        p->first = p->last = saved;
+    } else {
+        p->last = p->last->next = saved;
+    }
+    return true;
 }
 
 /* Fetches the rows of the group with one read. After a failure the group is empty. */
@@ -325,23 +369,27 @@ static void fetch_list(struct cursor *c)
     struct model_live_row row = {0};
     struct base_err err = {0};
     cmd.row_keys = base_buf_view(&keys);
+    cmd.slices = get_common_slice(l);
+    cmd.row_limit = ROWS_PER_LISTED_KEY * l->count;
     cmd.filter_count = 0;
+    cmd.reversed = cmd.values = false;
     bool is_ok =
         base_buf_end(&keys) == BASE_OK && vtabi_cursor_open_read(c, &cmd, &read, &err) == BASE_OK;
 
-    for (size_t i = 0;
-         is_ok && (is_ok = node_read_next(read, &row, &err) == BASE_OK) && row.pkey.len;)
-        for (; is_ok && i < l->count && base_slice_compare(sorted[i]->cmd->pkey, row.pkey) <= 0;
-             i++) {
-            if (base_slice_equal(sorted[i]->cmd->pkey, row.pkey))
-                sorted[i]->row = row;
-            is_ok = l->group_arena.size_bytes < MEMORY_MAX &&
-                    retain_row(&l->group_arena, &sorted[i]->row);
-        }
+    for (size_t i = 0, row_count = 0;
+         is_ok && (is_ok = node_read_next(read, &row, &err) == BASE_OK) && row.pkey.len;) {
+        is_ok = ++row_count < cmd.row_limit;
+        while (i < l->count && base_slice_compare(sorted[i]->cmd->pkey, row.pkey) < 0)
+            i++;
+        for (size_t k = i;
+             is_ok && k < l->count && base_slice_equal(sorted[k]->cmd->pkey, row.pkey); k++)
+            is_ok = add_listed_row(&l->group_arena, sorted[k], &row);
+    }
 
     vtabi_site_release_read(c->site, read);
     l->page_bytes = l->group_arena.size_bytes / NODE_GROUPED_READS_MAX;
     l->received_at = node_get_read_clock(c->site->session);
+    l->avoids_lists = !is_ok;
     if (!is_ok)
         l->count = 0;
 }
@@ -460,15 +508,6 @@ int vtabi_lookups_begin(struct cursor *c, int argc, sqlite3_value **argv, struct
 
 /* Reading. */
 
-/* Returns NULL if memory is exhausted. */
-static struct vtabi_saved_row *copy_row(struct base_arena *arena, const struct model_live_row *live)
-{
-    struct vtabi_saved_row *saved = base_arena_alloc(arena, sizeof *saved);
-    if (saved)
-        *saved = (struct vtabi_saved_row){.live = *live};
-    return saved && retain_row(arena, &saved->live) ? saved : NULL;
-}
-
 /* Returns an empty result for the current key, or NULL if memory is exhausted. */
 static struct vtabi_result *add_result(struct vtabi_lookups *l)
 {
@@ -510,8 +549,10 @@ int vtabi_lookups_open(struct cursor *c, struct part_read *part, struct base_err
         return vtabi_cursor_open_read(c, &part->cmd, &part->read, err);
 
     if (!(part->read = p->read)) {
-        if (p->row.pkey.len && !(r->first = copy_row(&l->arena, &p->row)))
-            return base_err_no_memory(err, NULL);
+        struct vtabi_saved_row **tail = &r->first;
+        for (const struct vtabi_saved_row *at = p->first; at; at = at->next, tail = &(*tail)->next)
+            if (!(*tail = copy_row(&l->arena, &at->live)))
+                return base_err_no_memory(err, NULL);
         r->is_complete = true;
         r->received_at = l->received_at;
         part->result = r;
@@ -659,9 +700,10 @@ void vtabi_lookups_peek(struct cursor *c, node_peek_fn *visit, void *ctx)
     const struct vtabi_lookups *l = c->lookups;
     if (!l || l->is_doubtful)
         return;
-    for (size_t i = l->next; p.wants_more && i < l->count; i++)
+    for (size_t i = l->next; p.wants_more && i < l->count; i++) {
         if (l->group[i].read)
             node_read_peek(l->group[i].read, pass_row, &p);
-        else if (l->group[i].row.pkey.len)
-            (void)pass_row(&p, &l->group[i].row);
+        for (const struct vtabi_saved_row *at = l->group[i].first; at && pass_row(&p, &at->live);)
+            at = at->next;
+    }
 }
