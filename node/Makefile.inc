@@ -133,6 +133,8 @@ libnode_la_SOURCES = \
 	node/conditional/commit.c \
 	node/conditional/commit.h \
 	node/conditional/dependencies.h \
+	node/conditional/known_keys.c \
+	node/conditional/known_keys.h \
 	node/conditional/preconditions.c \
 	node/conditional/range_deletions.c \
 	node/conditional/range_deletions.h \

@@ -19,6 +19,7 @@
 #include "node/checked/read_validation.h"
 #include "node/conditional/commit.h"
 #include "node/conditional/dependencies.h"
+#include "node/conditional/known_keys.h"
 #include "node/conditional/range_deletions.h"
 #include "node/conditional/read_values.h"
 #include "node/os/host.h"
@@ -45,9 +46,8 @@ static int report_unprotected(struct base_err *err)
     return base_err_set(
         err, BASE_E_INVALID,
         "over plain CQL, a commit can check only rows of the one partition that it writes, and "
-        "only "
-        "those that were read by their whole key; read the others before BEGIN, or accept the race "
-        "with SELECT ringlet_last_write_wins(1)");
+        "only those that were read by their whole key; read the others before BEGIN, or accept the "
+        "race with SELECT ringlet_last_write_wins(1)");
 }
 
 /* Returns true inside BEGIN, unless the transaction has given up its atomicity. */
@@ -236,7 +236,8 @@ static int insert(struct node_session *session, struct node_write_request *write
     if (target->is_written)
         return BASE_OK;
 
-    BASE_TRY(nodei_check_absent(session, write, target, 0, err));
+    BASE_TRY(nodei_check_probably_absent(session, write, target, !(flags & NODE_INSERT_AFTER_BEGIN),
+                                         err));
     BASE_TRY(choose_precondition(session, write, target, &precondition, err));
     if (!(flags & NODE_INSERT_BLIND))
         BASE_TRY(add_dependence(session, write, target, 0, &precondition, err));
@@ -301,6 +302,7 @@ static void end(struct node_session *session)
 {
     nodei_forget_values(session);
     nodei_forget_deletable(session);
+    nodei_forget_known_keys(session);
     session->conditional.has_upserts = false;
     nodei_protocol_checked.end(session); /* discards the reads of transactional tables */
 }

@@ -14,8 +14,9 @@ struct nodei_precondition {
 };
 
 struct nodei_conditional_state {
-    struct nodei_read_values *values; /* what SQL has read for preconditions, or NULL */
-    struct nodei_runs *runs;          /* the rows that range tombstones may delete, or NULL */
+    struct nodei_read_values *values;    /* what SQL has read for preconditions, or NULL */
+    struct nodei_runs *runs;             /* the rows that range tombstones may delete, or NULL */
+    struct nodei_known_keys *known_keys; /* spare conditional inserts their lookups, or NULL */
     /* There are txn.tally.precondition_count of these, by ascending offset. */
     struct nodei_precondition *preconditions;
     size_t precondition_cap;
