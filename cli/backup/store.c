@@ -119,6 +119,12 @@ int cli_store_parse(const char *name, struct cli_store *out, struct base_err *er
     if (!out->is_database)
         BASE_TRY(cli_check_not_file(name, err));
 
+    /* SQLite follows a symbolic link, so the store is beside the file itself. */
+    char resolved[PATH_MAX];
+    if (out->is_database && lstat(name, &st) == 0 && S_ISLNK(st.st_mode) &&
+        realpath(name, resolved))
+        name = resolved;
+
     if (!name[0] || snprintf(out->dir, sizeof out->dir, "%s%s", name,
                              out->is_database ? BACKUP_STORE_SUFFIX : "") >= (int)sizeof out->dir)
         return base_err_set(err, BASE_E_INVALID,

@@ -5,9 +5,9 @@
  *  - Only the backup API commits without a statement. Its source is the file that this thread has
  *    last begun to read, and still reads.
  *
- * The store is staged before that commit, so a failure leaves the target as it was, and gets its
- * name afterwards. A target in WAL mode has no event before its commit, and has both steps
- * after. */
+ * Before that commit, the new store is staged and the old one is moved aside, so a failure leaves
+ * the target as it was, and a crash leaves it without a store. The new store gets its name
+ * afterwards. A target in WAL mode has no event before its commit, and has all steps after. */
 #include "vtab/backup/copies.h"
 
 #include <stdio.h>
@@ -192,11 +192,13 @@ static int stage_store(struct copy *c, const char *path, bool is_committed, stru
     BASE_TRY(vtab_instant_open(&c->source, false, err));
     BASE_TRY(
         backup_store_copy_open(c->source.session, path, VTABI_STORE_SUFFIX, true, &c->store, err));
-    if (is_committed && !c->is_guess) /* a failure must not leave the new file with the old store */
-        BASE_TRY(backup_store_copy_remove_old(c->store, err));
 
+    /* No failure may leave the new file with the old store. */
+    if (is_committed && !c->is_guess)
+        BASE_TRY(backup_store_copy_remove_old(c->store, true, err));
     c->registry_hash = vtabi_hash_registry(c->source.db, c->source.schema);
-    return vtabi_backup_stage(&c->source, c->store, false, &(uint64_t){0}, err);
+    BASE_TRY(vtabi_backup_stage(&c->source, c->store, false, &(uint64_t){0}, err));
+    return c->is_guess ? BASE_OK : backup_store_copy_remove_old(c->store, is_committed, err);
 }
 
 /* Stages the store, if the transaction is a copy. */
@@ -269,7 +271,7 @@ static int finish_copy(struct watch *w, struct base_err *err)
     else if (rc == BASE_E_NOTFOUND)
         rc = BASE_OK;
     else
-        (void)!backup_store_copy_remove_old(c->store, NULL);
+        (void)!backup_store_copy_remove_old(c->store, true, NULL);
 
     end_copy(w);
     return rc;

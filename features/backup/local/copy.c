@@ -35,6 +35,7 @@ struct backup_store_copy {
     char staging[PATH_SIZE], staged_file[PATH_SIZE], staged_dir[PATH_SIZE];
     char old_dir[PATH_SIZE]; /* the place in `staging` of a store that is replaced */
     bool joins_file;
+    bool keeps_old_file; /* so the store in `old_dir` must return if the copy is abandoned */
     int staging_fd;      /* holds a lock on `staging`, or is -1 */
     char checkpoint[37]; /* its ID; empty if there is none */
     uint64_t renewed_ns;
@@ -315,13 +316,19 @@ void backup_store_copy_close(struct backup_store_copy *c)
     if (!c)
         return;
     end_checkpoint(c, NULL);
-    if (c->staging_fd >= 0) { /* a directory of this name that holds other files is kept */
+    if (c->keeps_old_file)
+        (void)rename(c->old_dir, c->dir);
+
+    /* While a file has no store, the staging directory has all that can repair it. */
+    const bool is_needed = access(c->old_dir, F_OK) == 0 && access(c->dir, F_OK) != 0;
+    if (c->staging_fd >= 0 && !is_needed) { /* one that holds other files is kept too */
         (void)!node_remove_tree(c->staged_file, NULL);
         (void)!node_remove_tree(c->staged_dir, NULL);
         (void)!node_remove_tree(c->old_dir, NULL);
         (void)rmdir(c->staging);
-        close(c->staging_fd);
     }
+    if (c->staging_fd >= 0)
+        close(c->staging_fd);
     base_buf_fini(&c->response);
     free(c);
 }
@@ -463,9 +470,11 @@ static int copy_checkpoint(struct backup_store_copy *c, struct base_slice descri
     return rc == BASE_OK ? for_each_directory(c, base_fs_sync_dir, err) : rc;
 }
 
-int backup_store_copy_remove_old(struct backup_store_copy *c, struct base_err *err)
+int backup_store_copy_remove_old(struct backup_store_copy *c, bool is_file_replaced,
+                                 struct base_err *err)
 {
     BASE_ASSERT(c->joins_file);
+    c->keeps_old_file = !is_file_replaced;
     BASE_TRY(check_names_are_free(c, err));
     return rename(c->dir, c->old_dir) == 0 || errno == ENOENT
                ? BASE_OK
@@ -476,7 +485,7 @@ int backup_store_copy_remove_old(struct backup_store_copy *c, struct base_err *e
 static int replace_store(struct backup_store_copy *c, struct base_err *err)
 {
     char from[PATH_SIZE], to[PATH_SIZE];
-    BASE_TRY(backup_store_copy_remove_old(c, err));
+    BASE_TRY(backup_store_copy_remove_old(c, true, err));
     BASE_TRY(format_path(from, c->old_dir, "/", BASE_SLICE_LIT("ringlet.yaml"), err));
     BASE_TRY(format_path(to, c->staged_dir, "/", BASE_SLICE_LIT("ringlet.yaml"), err));
     return rename(from, to) == 0 || errno == ENOENT ? BASE_OK : base_err_errno(err, "move", from);
@@ -494,7 +503,8 @@ static int publish(struct backup_store_copy *c, struct base_err *err)
         rc = base_fs_rename(c->fs, c->staged_file, c->file, err);
     if (rc == BASE_OK)
         return base_fs_sync_dir(c->fs, parent, err);
-    (void)!node_remove_tree(c->dir, NULL);
+    if (!c->joins_file)
+        (void)!node_remove_tree(c->dir, NULL);
     return rc;
 }
 

@@ -52,8 +52,10 @@ const char *backup_store_copy_get_file(const struct backup_store_copy *copy);
  * and INTERRUPTED. */
 BASE_MUST int backup_store_copy_stage(struct backup_store_copy *copy, uint64_t *size_bytes,
                                       struct base_err *err);
-/* Removes the data directory that a copy with `joins_file` replaces, if there is one. */
-BASE_MUST int backup_store_copy_remove_old(struct backup_store_copy *copy, struct base_err *err);
+/* Removes the data directory that a copy with `joins_file` replaces, if there is one. Unless
+ * `is_file_replaced`, it returns when the copy is closed without being published. */
+BASE_MUST int backup_store_copy_remove_old(struct backup_store_copy *copy, bool is_file_replaced,
+                                           struct base_err *err);
 /* Gives the staged parts their names. */
 BASE_MUST int backup_store_copy_publish(struct backup_store_copy *copy, struct base_err *err);
 /* Frees the copy, and removes it unless it was published. Accepts NULL. */
