@@ -347,7 +347,8 @@ static void forget(struct node *node)
     p->load = NULL;
     p->id = 0;
     p->pins_schema = false;
-    p->is_adopted = p->is_committed = p->is_visible = false;
+    p->is_visible = false;
+    p->is_adopted = p->is_committed = false;
     if (p->has_locks)
         (void)nodei_commit_end(node, NULL, &p->commit, BASE_OK);
     p->has_locks = false;

@@ -103,6 +103,7 @@ int vtabi_steps_get_schema(const struct vtabi_site *site, struct model_schema **
     /* Only the last alteration keeps its draft, but a new one begins from that of the previous. */
     const uint64_t epoch = (*out)->epoch;
     struct vtabi_step *last = find_last_alteration(site), *known = last;
+    BASE_ASSERT(last);
     while (known && !known->draft)
         known = known->earlier;
     const bool is_current = known && known->draft->epoch == epoch;
