@@ -75,7 +75,7 @@ void diff_canonical(enum kind kind, int i, char out[80])
         snprintf(out, 80, "'10.0.0.%d'", i);
         return;
     case K_DURATION:
-        snprintf(out, 80, "'%dh'", i + 1);
+        snprintf(out, 80, "'%dh'", i + 10); /* with two digits, the mirror's text sorts alike */
         return;
     case K_COUNT:
         break;

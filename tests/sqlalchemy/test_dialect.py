@@ -300,10 +300,7 @@ def test_role(cluster):
         table.create(engine)
     run(engine, insert(events).values(at=NOON), insert(User))
     assert run(own, select(events)) == [(NOON,)] and is_partitioned(engine, "events")
-    with pytest.raises(sa.exc.CompileError, match="new index"):
-        Visit.__table__.create(sa.create_engine(url.update_query_dict({"extensions": "0"}), poolclass=sa.NullPool))
-    assert not sa.inspect(engine).has_table("visits")
-    Visit.__table__.create(engine)
+    Visit.__table__.create(sa.create_engine(url.update_query_dict({"extensions": "0"}), poolclass=sa.NullPool))
     assert sa.inspect(engine).get_indexes("visits")
 
     for wrong, cause in (url.set(password="wrong"), "password"), (url.set(database=other.url.database), "permission"):

@@ -134,10 +134,11 @@ static bool is_timestamp_limit(const struct file_sample *s)
     return s->size == 16;
 }
 
-/* Recognizes the numbers of the last writes, whose file has no header either. */
+/* Recognizes the numbers of the last writes, whose file has no header either. Its last word, the ID
+ * of a prepared transaction, may be missing. */
 static bool is_last_writes(const struct file_sample *s)
 {
-    return s->size == 73752;
+    return s->size == 73752 || s->size == 73760;
 }
 
 /* Recognizes the unused counters of generated keys that release 0.5.0 has left. */
