@@ -15,7 +15,6 @@
 #include "vtab/pages/link.h"
 #include "vtab/pages/wrapper.h"
 
-#pragma weak dlvsym
 #define EXPORT __attribute__((visibility("default")))
 
 enum { HEADER_SIZE = 100 };
@@ -131,7 +130,7 @@ static FILE *guard_stream(FILE *file, const char *path, const char *mode)
     FILE *stream = fopencookie(
         file, "r", (cookie_io_functions_t){read_stream, NULL, seek_stream, close_stream});
 #ifdef __GLIBC__
-    if (stream && dlvsym) /* the process may have musl instead */
+    if (stream && dlsym(RTLD_NEXT, "gnu_get_libc_version")) /* the process may have musl instead */
         stream->_fileno = fileno(file);
 #endif
     return stream ? stream : file;
