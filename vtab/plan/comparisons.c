@@ -471,6 +471,8 @@ static void check_partner(struct reader *r, struct operand left, struct operand 
     const bool is_offered = !is_hidden && !own.is_untyped && !own.is_outer && !own.lacks_affinity;
     if (is_offered && (r->plan->binary_arguments || partner.collation == VTABI_PARTNER_TYPED))
         return;
+    if (partner.is_partitioned && r->plan->binary_arguments) /* as from the ON of an outer join */
+        return;
 
     partner.may_be_prefix = other.may_be_prefix;
     r->needs_rows = true;
