@@ -320,7 +320,7 @@ static int find_columns(struct vtabi_table *table, const struct sql_definition *
     if (rc == BASE_OK)
         rc = get_schema_columns(table, definition, &recorded, err);
     if (rc == BASE_OK) {
-        vtabi_lifetime_claim(table);
+        vtabi_lifetime_claim(table, create);
         return rc;
     }
 

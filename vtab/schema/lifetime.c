@@ -7,6 +7,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 
+#include "node/query/owned_tables.h"
 #include "vtab/connection/txn.h"
 #include "vtab/pages/vfs.h"
 #include "vtab/schema/registry.h"
@@ -25,7 +26,7 @@ static bool get_claim(const struct vtabi_table *table, struct base_uuid id,
                     base_uuid_text(id).text) < VTABI_PATH_SIZE;
 }
 
-void vtabi_lifetime_claim(const struct vtabi_table *table)
+void vtabi_lifetime_claim(const struct vtabi_table *table, bool is_created)
 {
     struct model_schema *schema;
     const struct model_table *found;
@@ -33,9 +34,12 @@ void vtabi_lifetime_claim(const struct vtabi_table *table)
     if (table->site->location)
         return;
 
+    /* A ROLLBACK would undo an adoption, but not its claim, so a later connection makes that. */
+    const bool may_roll_back =
+        is_created && table->is_owned && !sqlite3_get_autocommit(table->host->db);
     if (vtabi_table_look_up(table, &schema, &found, NULL) == BASE_OK &&
-        get_claim(table, found->id, path) && access(path, F_OK) != 0 &&
-        vtabi_check_writable(table->site, NULL) == BASE_OK) {
+        (!may_roll_back || node_is_uncommitted_table(found)) && get_claim(table, found->id, path) &&
+        access(path, F_OK) != 0 && vtabi_check_writable(table->site, NULL) == BASE_OK) {
         const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
         if (fd >= 0)
             close(fd);

@@ -6,7 +6,7 @@
 #include "vtab/schema/table.h"
 
 /* Records in the store that the file beside it has a definition of the table, if that is so. */
-void vtabi_lifetime_claim(const struct vtabi_table *table);
+void vtabi_lifetime_claim(const struct vtabi_table *table, bool is_created);
 /* Returns EXISTS, with the remedies, if a new definition would bring back the rows of `found`,
  * which an earlier definition in a file of the same name had. */
 BASE_MUST int vtabi_lifetime_check_claim(const struct vtabi_table *table,
