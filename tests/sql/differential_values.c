@@ -9,12 +9,6 @@
 
 #include "base/assert.h"
 
-/* Returns true if the tables are in Apache Cassandra, which cannot record SQLite's spelling. */
-static bool has_cql_times(void)
-{
-    return getenv("RINGLET_TEST_CASSANDRA") != NULL;
-}
-
 static const char *const texts[] = {"''",    "'A'",    "'a'", "'a b'", "'ab'",
                                     "'abc'", "'b''c'", "'z'", "'é'",   "'日本'"};
 static const char *const blobs[] = {"x''",     "x'00'", "x'0000'", "x'0001'", "x'01'",
@@ -56,14 +50,13 @@ void diff_canonical(enum kind kind, int i, char out[80])
         snprintf(out, 80, "%s", blobs[i]);
         return;
     case K_TIMESTAMP:
-        snprintf(out, 80, "'2026-01-0%d%s'", i % 9 + 1,
-                 has_cql_times() ? "T00:00:00.000Z" : " 00:00:00");
+        snprintf(out, 80, "'2026-01-0%d 00:00:00'", i % 9 + 1);
         return;
     case K_DATE:
         snprintf(out, 80, "'2026-02-%02d'", i * 2 + 1);
         return;
     case K_TIME:
-        snprintf(out, 80, "'0%d:02:03%s'", i, has_cql_times() ? ".000000000" : "");
+        snprintf(out, 80, "'0%d:02:03'", i);
         return;
     case K_UUID:
         snprintf(out, 80, "'%d0000000-0000-4000-8000-00000000000a'", i);
