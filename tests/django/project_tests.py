@@ -409,7 +409,7 @@ if "CASSANDRA" in os.environ:
         """Uses the Apache Cassandra at $CASSANDRA (HOST:PORT). Each command has connections of its own."""
 
         def choose_database(self):
-            return {"NAME": f"cassandra://{os.environ['CASSANDRA']}/{self.keyspace}?timeout=60000"}
+            return {"NAME": f"cassandra://{os.environ['CASSANDRA']}/{self.keyspace}?timeout=60000&durability=unchecked"}
 
         def test_site(self):
             self.fill()

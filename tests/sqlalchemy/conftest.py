@@ -32,7 +32,7 @@ def make_url(request, tmp_path):
     if request.param == "embedded":
         return lambda: f"ringlet:///{tmp_path}/app{next(KEYSPACES)}.db"
     if request.param == "cassandra":
-        return lambda: f"ringlet+cassandra://{CASSANDRA}/shop{os.getpid()}_{next(KEYSPACES)}?timeout=60000"
+        return lambda: f"ringlet+cassandra://{CASSANDRA}/shop{os.getpid()}_{next(KEYSPACES)}?timeout=60000&durability=unchecked"
     return lambda: create_keyspace(request.getfixturevalue("cluster"))
 
 
